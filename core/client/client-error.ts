@@ -40,3 +40,7 @@ export class ClientError extends Schema.TaggedError<ClientError>()("ClientError"
 const RETRYABLE: ReadonlySet<ClientError["reason"]> = new Set(["Unreachable", "Closed", "TimedOut", "Overloaded"])
 
 export const isUnsupportedVersion = ({ reason }: ClientError): boolean => reason === "UnsupportedVersion"
+
+/** Builds the error of an operation that has had no effect. */
+export const notSent = (reason: ClientError["reason"], peer: string, operation: string, cause: unknown): ClientError =>
+  new ClientError({ reason, outcome: "definite", peer, operation, cause })

@@ -26,9 +26,9 @@ import { startBackgroundTask } from "#core/runtime/background-task.ts"
 import { monotonicMsOf } from "#core/runtime/monotonic.ts"
 import { causeText } from "#core/model/text/cause-text.ts"
 import { type Address, AddressBook, addressText } from "./address-book.ts"
-import { ClientError } from "./client-error.ts"
+import { ClientError, notSent } from "./client-error.ts"
 import { type Connection } from "./connection.ts"
-import { type ConnectionPool, makePool } from "./connection-pool.ts"
+import { type ConnectionTo, makePool } from "./connection-pool.ts"
 import { clientLimits } from "./limits.ts"
 import { type ClientSecurity } from "./security.ts"
 import { firstSuccess } from "./staggered.ts"
@@ -168,7 +168,7 @@ export const makeCluster = Effect.fnUntraced(function* (
   const requestTimeoutMs = options.requestTimeoutMs ?? limits.clientRequestTimeoutMs
   const lookUpMs = Math.min(clientLimits.clientAttemptMs, requestTimeoutMs)
   const clock = yield* Clock.Clock
-  const pool = yield* makePool({ ...options, requestTimeoutMs, admit: admitBy(options.brokerCheck) })
+  const connectionTo = yield* makePool({ ...options, requestTimeoutMs, admit: admitBy(options.brokerCheck) })
   const book = new AddressBook({
     bootstrap: options.bootstrap,
     addressesMax: clientLimits.clientAddressesMax,
@@ -178,7 +178,7 @@ export const makeCluster = Effect.fnUntraced(function* (
   const oneAtATime = Semaphore.makeUnsafe(1)
   let view: View | undefined
 
-  const send = makeSender(pool)
+  const send = makeSender(connectionTo)
   const noting = <A>(address: Address, sending: Effect.Effect<A, ClientError>): Effect.Effect<A, ClientError> =>
     Effect.tapError(sending, ({ isRetryable }) =>
       Effect.sync(() => {
@@ -199,9 +199,9 @@ export const makeCluster = Effect.fnUntraced(function* (
   const newView = Effect.suspend(() =>
     firstSuccess(book.inOrder(monotonicMsOf(clock)).map(lookUp), clientLimits.clientNextBrokerMs)
   ).pipe(
-    Effect.mapError((cause) => {
-      return new ClusterError({ reason: "Unreachable", outcome: "definite", operation: "Metadata", cause })
-    }),
+    Effect.mapError(
+      (cause) => new ClusterError({ reason: "Unreachable", outcome: "definite", operation: "Metadata", cause })
+    ),
     Effect.tap((found) =>
       Effect.sync(() => {
         view = found
@@ -241,20 +241,18 @@ const admitBy = (check: BrokerCheck | undefined) =>
     const metadata = yield* Effect.mapError(
       connection.request(Metadata, version, call.body),
       // The caller's own request has not been sent.
-      ({ reason, peer, operation, cause }) => new ClientError({ reason, outcome: "definite", peer, operation, cause })
+      ({ reason, peer, operation, cause }) => notSent(reason, peer, operation, cause)
     )
     const problem = problemOf(metadata) ?? check.problemOf(metadata)
     if (problem !== undefined) return yield* unusable(address, problem)
   })
 
-const makeSender = (pool: ConnectionPool) =>
+const makeSender = (connectionTo: ConnectionTo) =>
   Effect.fnUntraced(function* <A extends Api>(address: Address, call: BrokerRequest<A>, timeoutMs: number) {
     const { items = 0, isHeld = false } = call
     const isLarge = items === "all" || items > clientLimits.clientSmallRequestItemsMax
-    const connection = yield* pool.connectionTo(
-      address,
-      call.connection ?? (isHeld ? "held" : isLarge ? "large" : "quick")
-    )
+    const sharedUse = isLarge ? "large" : "quick"
+    const connection = yield* connectionTo(address, call.connection ?? (isHeld ? "held" : sharedUse))
     const version = yield* versionOf(address, connection.apiVersions, call)
     const body = typeof call.body === "function" ? call.body(version) : call.body
     if (!isLarge) return yield* connection.request(call.api, version, body, { timeoutMs })
@@ -263,7 +261,7 @@ const makeSender = (pool: ConnectionPool) =>
       timeoutMs: clientLimits.clientLargeRequestMs,
       keeps
     })
-    const first = yield* Effect.raceFirst(response, untilSilent(pool, address, timeoutMs))
+    const first = yield* Effect.raceFirst(response, untilSilent(connectionTo, address, timeoutMs))
     if (!(first instanceof ClientError)) return first
     // Later requests must not wait behind a response that will not come.
     connection.close(first.message)
@@ -274,12 +272,8 @@ const makeSender = (pool: ConnectionPool) =>
 const isSilence = ({ reason }: ClientError): boolean => reason === "TimedOut" || reason === "Unreachable"
 
 /** Probes a broker repeatedly until a probe times out or cannot connect, and returns that probe's error. */
-const untilSilent = Effect.fnUntraced(function* (
-  pool: ConnectionPool,
-  address: Address,
-  timeoutMs: number
-): Effect.fn.Return<ClientError> {
-  const probe = Effect.flatMap(pool.connectionTo(address), (connection) =>
+const untilSilent = Effect.fnUntraced(function* (connectionTo: ConnectionTo, address: Address, timeoutMs: number) {
+  const probe = Effect.flatMap(connectionTo(address), (connection) =>
     connection.request(ApiVersions, 0, {}, { timeoutMs })
   )
   for (;;) {
@@ -293,12 +287,9 @@ const untilSilent = Effect.fnUntraced(function* (
 const versionOf = (
   address: Address,
   apiVersions: Connection["apiVersions"],
-  {
-    api,
-    versionMin = api.versionMin,
-    versionMax = api.versionMax
-  }: Pick<BrokerRequest<Api>, "api" | "versionMin" | "versionMax">
+  call: Pick<BrokerRequest<Api>, "api" | "versionMin" | "versionMax">
 ): Effect.Effect<number, ClientError> => {
+  const { api, versionMin = api.versionMin, versionMax = api.versionMax } = call
   const theirs = apiVersions.get(api.key)
   const version = Math.min(theirs?.max ?? -1, versionMax)
   if (theirs !== undefined && version >= Math.max(theirs.min, versionMin)) return Effect.succeed(version)
@@ -306,10 +297,7 @@ const versionOf = (
     theirs === undefined
       ? missingApiText(api)
       : `the broker supports versions ${theirs.min} to ${theirs.max} of ${api.name}, and the client supports ${versionMin} to ${versionMax}`
-  const peer = addressText(address)
-  return Effect.fail(
-    new ClientError({ reason: "UnsupportedVersion", outcome: "definite", peer, operation: api.name, cause })
-  )
+  return Effect.fail(notSent("UnsupportedVersion", addressText(address), api.name, cause))
 }
 
 /** Every broker serves Metadata to its clients. */
@@ -318,7 +306,7 @@ const missingApiText = ({ key, name }: Api): string =>
     ? "this port does not serve Kafka clients, and may be a KRaft controller's port or an agent's peer port: use the address of a broker's client listener"
     : `the broker does not support ${name}`
 
-const metadataOf = (topics: ReadonlySet<string>) => ({
+export const metadataOf = (topics: ReadonlySet<string>) => ({
   api: Metadata,
   items: topics.size,
   body: { topics: Array.from(topics, (name) => ({ name })), allowAutoTopicCreation: false }
@@ -334,13 +322,7 @@ const problemOf = ({ errorCode, brokers }: ResponseOf<typeof Metadata>): string 
 }
 
 const unusable = (address: Address, cause: string): ClientError =>
-  new ClientError({
-    reason: "Unreachable",
-    outcome: "definite",
-    peer: addressText(address),
-    operation: "Metadata",
-    cause
-  })
+  notSent("Unreachable", addressText(address), "Metadata", cause)
 
 /**
  * Adds a hint to a connection error. A broker that requires TLS or SASL returns no helpful error to a client that lacks

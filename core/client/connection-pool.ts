@@ -2,7 +2,7 @@
 import { Cause, Effect, Exit, Fiber, Option, Scope } from "effect"
 import { type Connector } from "#core/ports/connector.ts"
 import { type Address, addressText } from "./address-book.ts"
-import { ClientError } from "./client-error.ts"
+import { type ClientError, notSent } from "./client-error.ts"
 import { connect, type Connection } from "./connection.ts"
 import { clientLimits } from "./limits.ts"
 import { type ClientSecurity } from "./security.ts"
@@ -10,10 +10,8 @@ import { type ClientSecurity } from "./security.ts"
 /** `held` is for long polls. `large` is for requests that may take the broker a long time to process. A number selects one of the caller's own connections. */
 type Use = "quick" | "held" | "large" | number
 
-export interface ConnectionPool {
-  /** Returns a connection, or fails if connecting or `admit` exceeds `clientAttemptMs`. Concurrent callers share one connection attempt. */
-  readonly connectionTo: (address: Address, use?: Use) => Effect.Effect<Connection, ClientError>
-}
+/** Returns a connection, or fails if connecting or `admit` exceeds `clientAttemptMs`. Concurrent callers share one connection attempt. */
+export type ConnectionTo = (address: Address, use?: Use) => Effect.Effect<Connection, ClientError>
 
 /** Creates a pool whose connections close with the scope. */
 export const makePool = Effect.fnUntraced(function* (options: {
@@ -22,7 +20,7 @@ export const makePool = Effect.fnUntraced(function* (options: {
   readonly security?: ClientSecurity | undefined
   /** Runs on each new connection before any caller gets it. A failure closes the connection. */
   readonly admit?: ((address: Address, connection: Connection) => Effect.Effect<void, ClientError>) | undefined
-}): Effect.fn.Return<ConnectionPool, never, Scope.Scope | Connector> {
+}): Effect.fn.Return<ConnectionTo, never, Scope.Scope | Connector> {
   const context = yield* Effect.context<Connector>()
   const poolScope = yield* Effect.scope
   /** The open and opening connections, by use and address. */
@@ -62,10 +60,7 @@ export const makePool = Effect.fnUntraced(function* (options: {
     return Effect.forkIn(Effect.andThen(Effect.sleep(clientLimits.clientDeniedMs), Effect.sync(forget)), poolScope)
   }
 
-  const connectionTo = Effect.fnUntraced(function* (
-    address: Address,
-    use: Use = "quick"
-  ): Effect.fn.Return<Connection, ClientError> {
+  return Effect.fnUntraced(function* (address, use = "quick") {
     const key = `${use} ${addressText(address)}`
     const known = connections.get(key)
     if (known !== undefined) return yield* Fiber.join(known)
@@ -73,27 +68,17 @@ export const makePool = Effect.fnUntraced(function* (options: {
       if (connections.get(key) === opening) connections.delete(key)
     }
     // The attempt runs in the pool's scope, so it continues for other callers if the first caller is interrupted.
+    const attempt = Effect.onExit(open(address, forget), (exit) =>
+      Exit.isSuccess(exit) ? Effect.void : forgetFailed(exit.cause, forget)
+    )
     const opening: Fiber.Fiber<Connection, ClientError> = yield* Effect.forkIn(
-      Effect.provideContext(
-        Effect.onExit(
-          open(address, () => forget()),
-          (exit) => (Exit.isSuccess(exit) ? Effect.void : forgetFailed(exit.cause, forget))
-        ),
-        context
-      ),
+      Effect.provideContext(attempt, context),
       poolScope
     )
     connections.set(key, opening)
     return yield* Fiber.join(opening)
   })
-  return { connectionTo }
 })
 
 const noResponseError = (address: Address): ClientError =>
-  new ClientError({
-    reason: "TimedOut",
-    outcome: "definite",
-    peer: addressText(address),
-    operation: "connect",
-    cause: `no connection within ${clientLimits.clientAttemptMs} ms`
-  })
+  notSent("TimedOut", addressText(address), "connect", `no connection within ${clientLimits.clientAttemptMs} ms`)

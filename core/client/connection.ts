@@ -16,11 +16,12 @@ import { ProtocolError } from "#core/protocol/protocol-error.ts"
 import { type Api, type RequestInput, type ResponseOf, type VersionRange } from "#core/protocol/schema.ts"
 import { monotonicMsOf } from "#core/runtime/monotonic.ts"
 import { tryInSlices } from "#core/runtime/slices.ts"
-import { ClientError } from "./client-error.ts"
+import { ClientError, notSent } from "./client-error.ts"
 import { clientLimits } from "./limits.ts"
 import { keepLoggedIn, logIn, type LoginConnection } from "./login.ts"
-import { type ClientSecurity, loginOf, usesTls } from "./security.ts"
+import { type ClientSecurity, usesTls } from "./security.ts"
 import { type PipelineLimits, RequestPipeline, type Slot } from "./request-pipeline.ts"
+import { hasSasl } from "#core/model/security-protocol.ts"
 
 export const CLIENT_SOFTWARE = { clientSoftwareName: "meridian", clientSoftwareVersion: "1" }
 
@@ -138,10 +139,9 @@ export const connect = Effect.fn("Client.connect")(function* (
 const open = Effect.fnUntraced(function* ({ host, port, security }: ConnectOptions, peer: string) {
   const tls = security !== undefined && usesTls(security) ? (security.tls ?? {}) : undefined
   const connector = yield* Connector
-  return yield* Effect.mapError(connector.connect({ host, port, ...(tls === undefined ? {} : { tls }) }), (cause) => {
-    const reason = cause.reason === "Insecure" ? "Denied" : "Unreachable"
-    return new ClientError({ reason, outcome: "definite", peer, operation: "connect", cause })
-  })
+  return yield* Effect.mapError(connector.connect({ host, port, ...(tls === undefined ? {} : { tls }) }), (cause) =>
+    notSent(cause.reason === "Insecure" ? "Denied" : "Unreachable", peer, "connect", cause)
+  )
 })
 
 /**
@@ -158,12 +158,10 @@ const authenticate = Effect.fnUntraced(function* (
     Pick<LoginConnection, "apiVersions"> & { readonly timeoutMs: number }
 ): Effect.fn.Return<void, ClientError, Scope.Scope> {
   const { host, security, apiVersions, timeoutMs } = options
-  const login = security === undefined ? undefined : loginOf(security)
-  if (login === undefined) return
-  if (login === "missing") {
-    const cause = `${security!.protocol} requires credentials: set sasl`
-    return yield* pipeline.errorOf("Denied", "definite", "login", cause)
-  }
+  if (security === undefined || !hasSasl(security.protocol)) return
+  const { protocol, sasl: login } = security
+  if (login === undefined)
+    return yield* pipeline.errorOf("Denied", "definite", "login", `${protocol} requires credentials: set sasl`)
   const how = { expects: "response", timeoutMs, onTimeout: "close", isLogin: true } as const
   const connection: LoginConnection = {
     host,
@@ -218,19 +216,15 @@ const enqueue = <A extends Api>(pipeline: RequestPipeline, request: TimedCall<A>
   if (queued instanceof ClientError) return { response: Effect.fail(queued), abandon: () => {} }
   const slot = queued
   const abandon = (): void => pipeline.abandon(slot)
-  const response = Effect.timeoutOrElse(
-    Effect.onInterrupt(Deferred.await(slot.response), () => Effect.sync(abandon)),
-    {
-      duration: timeoutMs,
-      orElse: () => {
-        const cause = `no response to ${operation} within ${timeoutMs} ms`
-        if (request.onTimeout === "close" || pipeline.isStuckAt(slot, request.silentMs))
-          pipeline.fail("TimedOut", cause)
-        const outcome = slot.wasSent ? "indefinite" : "definite"
-        return Effect.fail(pipeline.errorOf("TimedOut", outcome, operation, cause))
-      }
+  const responding = Effect.onInterrupt(Deferred.await(slot.response), () => Effect.sync(abandon))
+  const response = Effect.timeoutOrElse(responding, {
+    duration: timeoutMs,
+    orElse: () => {
+      const cause = `no response to ${operation} within ${timeoutMs} ms`
+      if (request.onTimeout === "close" || pipeline.isStuckAt(slot, request.silentMs)) pipeline.fail("TimedOut", cause)
+      return Effect.fail(pipeline.errorOf("TimedOut", slot.wasSent ? "indefinite" : "definite", operation, cause))
     }
-  )
+  })
   return { response: response as Effect.Effect<never, ClientError>, abandon }
 }
 

@@ -23,17 +23,27 @@ export const atCoordinator = <A>(
   { type, key, ...options }: CoordinatorRequest,
   send: (coordinator: Address) => Effect.Effect<A, ClusterError | ClientError>
 ): Effect.Effect<A, ClusterError> =>
-  retrying(
-    cluster,
-    options,
-    Effect.fnUntraced(function* ({ from }) {
-      const body = { key, keyType: COORDINATOR_TYPES[type] }
-      const { errorCode, host, port } = yield* cluster.request(from, {
-        api: FindCoordinator,
-        versionMax: FIND_ONE,
-        body
-      })
-      yield* checkErrorCode(errorCode, options.operation)
-      return yield* send({ host, port })
-    })
+  retrying(cluster, options, ({ from }) => {
+    const request = { api: FindCoordinator, versionMax: FIND_ONE, body: { key, keyType: COORDINATOR_TYPES[type] } }
+    return Effect.flatMap(cluster.request(from, request), ({ errorCode, host, port }) =>
+      Effect.flatMap(checkErrorCode(errorCode, options.operation), () => send({ host, port }))
+    )
+  })
+
+export interface GroupRequest {
+  readonly groupId: string
+  readonly timeoutMs: number
+  /** Called for each request that fails, because the coordinator may still store its offsets later. */
+  readonly onFailedRequest?: () => void
+}
+
+/** Works like `atCoordinator` for a group. `send` is the body of an effect, as for `Effect.gen`. */
+export const atGroup = <A>(
+  cluster: Cluster,
+  { groupId, timeoutMs, onFailedRequest }: GroupRequest,
+  operation: string,
+  send: (coordinator: Address) => Effect.fn.Return<A, ClusterError | ClientError>
+): Effect.Effect<A, ClusterError> =>
+  atCoordinator(cluster, { type: "group", key: groupId, operation, timeoutMs }, (coordinator) =>
+    Effect.gen(() => send(coordinator)).pipe(Effect.tapError(() => Effect.sync(() => onFailedRequest?.())))
   )

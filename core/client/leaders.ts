@@ -56,6 +56,10 @@ export const refusalIn = (outcome: ItemOutcome | undefined, operation: string): 
   return refusal && changedError(refusal, { detail: outcome.errorMessage || undefined })
 }
 
+/** Fails with the first error code of the results, unless all are NONE. */
+export const checkErrorCodes = (all: Iterable<ItemOutcome>, operation: string): Effect.Effect<void, ClusterError> =>
+  Effect.forEach(all, ({ errorCode }) => checkErrorCode(errorCode, operation), { discard: true })
+
 export const checkOutcome = (outcome: ItemOutcome | undefined, operation: string): Effect.Effect<void, ClusterError> =>
   refusalIn(outcome, operation) ?? Effect.void
 
@@ -83,7 +87,7 @@ export const atAnyBroker = <A extends Api>(
   cluster: Cluster,
   request: BrokerRequest<A>,
   timeoutMs: number,
-  outcomesOf: (response: ResponseOf<A>) => ReadonlyArray<ItemOutcome | undefined>
+  outcomesOf: (response: ResponseOf<A>) => ReadonlyArray<ItemOutcome | undefined> = () => []
 ): Effect.Effect<ResponseOf<A>, ClusterError> => {
   const operation = request.api.name
   const check = (response: ResponseOf<A>) =>
@@ -94,14 +98,11 @@ export const atAnyBroker = <A extends Api>(
 /** Sends a request to each leader for its partitions, concurrently. `name` is the API's name. */
 export const atLeaders = <Place extends { readonly topic: string; readonly partition: number }, A>(
   cluster: Cluster,
-  {
-    places,
-    name,
-    timeoutMs
-  }: { readonly places: ReadonlyArray<Place>; readonly name: string; readonly timeoutMs: number },
+  request: { readonly places: ReadonlyArray<Place>; readonly name: string; readonly timeoutMs: number },
   send: (leader: Address, some: ReadonlyArray<Place>) => Effect.Effect<ReadonlyArray<A>, ClusterError | ClientError>
 ): Effect.Effect<ReadonlyArray<A>, ClusterError> =>
   Effect.suspend(() => {
+    const { places, name, timeoutMs } = request
     const [first] = places
     if (first === undefined) return Effect.succeed([])
     const operation = places.length === 1 ? `${name} of ${first.topic}/${first.partition}` : name

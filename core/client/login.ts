@@ -12,7 +12,7 @@ import { SaslAuthenticate } from "#core/protocol/api/36-sasl-authenticate.ts"
 import { errorCodes, errorName } from "#core/protocol/error-codes.ts"
 import { type LoginSource } from "#core/ports/login-source.ts"
 import { type Api, type RequestInput, type ResponseOf, type VersionRange } from "#core/protocol/schema.ts"
-import { ClientError } from "./client-error.ts"
+import { type ClientError, notSent } from "./client-error.ts"
 import { clientLimits } from "./limits.ts"
 import { awsExchange } from "./sasl/aws-msk-iam.ts"
 import { plainExchange, type SaslExchange, SaslRefused } from "./sasl/exchange.ts"
@@ -74,8 +74,7 @@ export const keepLoggedIn = Effect.fnUntraced(function* (
   }
 })
 
-const denied = ({ peer }: LoginConnection, cause: string): ClientError =>
-  new ClientError({ reason: "Denied", outcome: "definite", peer, operation: "login", cause })
+const denied = ({ peer }: LoginConnection, cause: string): ClientError => notSent("Denied", peer, "login", cause)
 
 const startExchange = Effect.fnUntraced(function* (
   connection: LoginConnection,
@@ -124,21 +123,14 @@ const shakeHands = Effect.fnUntraced(function* (
     return yield* denied(connection, "the broker does not support SASL: use a protocol without it")
   const version = Math.min(offered.max, SaslHandshake.versionMax)
   const { errorCode, mechanisms } = yield* connection.request(SaslHandshake, version, { mechanism })
-  switch (errorCode) {
-    case errorCodes.NONE:
-      return version > 0
-    case errorCodes.UNSUPPORTED_SASL_MECHANISM: {
-      const names = mechanisms.join(", ")
-      return yield* denied(connection, `the broker supports the mechanisms ${names}, not ${mechanism}: use one of them`)
-    }
-    case errorCodes.ILLEGAL_SASL_STATE:
-      return yield* denied(
-        connection,
-        "the broker does not expect SASL on this port: use its SASL port, or a protocol without SASL"
-      )
-    default:
-      return yield* denied(connection, `the broker responded to the SASL handshake with ${errorName(errorCode)}`)
+  if (errorCode === errorCodes.NONE) return version > 0
+  const problems: Partial<Record<number, string>> = {
+    [errorCodes.UNSUPPORTED_SASL_MECHANISM]: `the broker supports the mechanisms ${mechanisms.join(", ")}, not ${mechanism}: use one of them`,
+    [errorCodes.ILLEGAL_SASL_STATE]:
+      "the broker does not expect SASL on this port: use its SASL port, or a protocol without SASL"
   }
+  const problem = problems[errorCode] ?? `the broker responded to the SASL handshake with ${errorName(errorCode)}`
+  return yield* denied(connection, problem)
 })
 
 type Reply = Pick<ResponseOf<typeof SaslAuthenticate>, "authBytes" | "sessionLifetimeMs">

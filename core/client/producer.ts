@@ -48,12 +48,12 @@ export interface ProducerOptions {
 
 const EPOCH_MAX = 32_767
 
-interface PartitionState {
-  readonly oneAtATime: Semaphore.Semaphore
-  waiting: number
-  producerId: number
-  epoch: number
-  sequence: number
+class PartitionState {
+  readonly oneAtATime = Semaphore.makeUnsafe(1)
+  waiting = 0
+  producerId = -1
+  epoch = 0
+  sequence = 0
 }
 
 export const makeProducer = (cluster: Cluster, options: ProducerOptions = {}): Producer => {
@@ -63,7 +63,8 @@ export const makeProducer = (cluster: Cluster, options: ProducerOptions = {}): P
   const deliver = Effect.fnUntraced(function* (state: PartitionState, batch: ProducerBatch, deadlineMs: number) {
     const operation = `Produce to ${batch.topic}/${batch.partition}`
     if (state.producerId < 0) yield* begin(cluster, state, deadlineMs)
-    const records = bytesOf(batch, state)
+    const { producerId, epoch: producerEpoch, sequence: baseSequence } = state
+    const records = buildBatch({ ...batch, producerId, producerEpoch, baseSequence })
     let outcome: ClusterError["outcome"] = "definite"
     let staleNumber = 0
     for (let failures = 1; ; failures++) {
@@ -87,7 +88,7 @@ export const makeProducer = (cluster: Cluster, options: ProducerOptions = {}): P
 
   const produce = Effect.fnUntraced(function* (batch: ProducerBatch) {
     assert(batch.records.length > 0, "a batch has at least one record")
-    const state = getOrCreateState(states, batch)
+    const state = states.getOrInsertComputed(`${batch.topic}/${batch.partition}`, () => new PartitionState())
     const deadlineMs = (yield* monotonicMs) + deliveryTimeoutMs
     if (state.waiting >= clientLimits.producerBatchesWaiting) {
       const operation = `Produce to ${batch.topic}/${batch.partition}`
@@ -107,17 +108,6 @@ export const makeProducer = (cluster: Cluster, options: ProducerOptions = {}): P
     )
   })
   return { produce }
-}
-
-const getOrCreateState = (states: Map<string, PartitionState>, { topic, partition }: ProducerBatch): PartitionState => {
-  const key = `${topic}/${partition}`
-  return states.getOrInsertComputed(key, () => ({
-    oneAtATime: Semaphore.makeUnsafe(1),
-    waiting: 0,
-    producerId: -1,
-    epoch: 0,
-    sequence: 0
-  }))
 }
 
 /** Requests a producer id. Each partition has its own id, so that an epoch bump affects no other partition. */
@@ -140,19 +130,6 @@ const beginEpoch = (state: PartitionState): void => {
   else state.epoch += 1
   state.sequence = 0
 }
-
-const bytesOf = (
-  { records, timestampMs, codec }: ProducerBatch,
-  { producerId, epoch, sequence }: PartitionState
-): Buffer =>
-  buildBatch({
-    records,
-    timestampMs,
-    ...(codec === undefined ? {} : { codec }),
-    producerId,
-    producerEpoch: epoch,
-    baseSequence: sequence
-  })
 
 /**
  * Sends a batch once. A retriable error gets the outcome `indefinite`, because the broker may have written the batch

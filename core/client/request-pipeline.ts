@@ -226,14 +226,11 @@ export class RequestPipeline {
     // The caller may repeat its requests elsewhere, so the unanswered ones should not take effect later.
     if (sent.length > 0) this.#transport.abort?.()
     this.#transport.destroy()
-    const first = sent.shift()
-    if (first !== undefined) {
-      this.#complete(first, Effect.fail(this.errorOf(reason, "indefinite", nameOf(first), cause)))
-    }
-    for (const slot of sent)
-      this.#complete(slot, Effect.fail(this.errorOf("Closed", "indefinite", nameOf(slot), fault)))
-    for (const slot of queued)
-      this.#complete(slot, Effect.fail(this.errorOf("Closed", "definite", nameOf(slot), fault)))
+    const failSlot = (slot: Slot, slotReason: ClientError["reason"], outcome: ClientError["outcome"], why: unknown) =>
+      this.#complete(slot, Effect.fail(this.errorOf(slotReason, outcome, nameOf(slot), why)))
+    if (sent.length > 0) failSlot(sent.shift()!, reason, "indefinite", cause)
+    for (const slot of sent) failSlot(slot, "Closed", "indefinite", fault)
+    for (const slot of queued) failSlot(slot, "Closed", "definite", fault)
     if (this.#bare !== undefined) Deferred.doneUnsafe(this.#bare, Effect.fail(fault))
     const listeners = [...this.#onFault]
     this.#onFault.clear()
@@ -269,10 +266,8 @@ export class RequestPipeline {
       const correlationId = decodeCorrelationId(frame)
       const matching = this.#bounds.responseOrder === "any" ? this.#sent.get(correlationId) : next
       if (matching?.correlationId !== correlationId) {
-        return this.fail(
-          "Malformed",
-          `a response has the correlation id ${correlationId} instead of ${next.correlationId}`
-        )
+        const problem = `a response has the correlation id ${correlationId} instead of ${next.correlationId}`
+        return this.fail("Malformed", problem)
       }
       slot = matching
       body = slot.expects === "frame" ? frame : decodeResponse({ api: slot.api, version: slot.version, frame }).body
@@ -307,7 +302,12 @@ const nameOf = ({ api, version }: Slot): string => `${api.name} v${version}`
 
 /** A response contains at least its correlation id. */
 const FRAME_BYTES_MIN = 4
-const PREFIX_BYTES = 4
+
+interface ResponseReaderOptions {
+  readonly frameBytesMax: number
+  readonly onFrame: (frame: Buffer) => void
+  readonly onInvalid: (announcedBytes: number) => void
+}
 
 /**
  * Splits a byte stream into response frames.
@@ -322,21 +322,13 @@ export class ResponseReader {
    * empty.
    */
   frameBytesMin = FRAME_BYTES_MIN
-  readonly #frameBytesMax: number
-  readonly #onFrame: (frame: Buffer) => void
-  readonly #onInvalid: (announcedBytes: number) => void
+  readonly #options: ResponseReaderOptions
   #chunks: Array<Buffer> = []
   #bytes = 0
   #isDead = false
 
-  constructor(options: {
-    readonly frameBytesMax: number
-    readonly onFrame: (frame: Buffer) => void
-    readonly onInvalid: (announcedBytes: number) => void
-  }) {
-    this.#frameBytesMax = options.frameBytesMax
-    this.#onFrame = options.onFrame
-    this.#onInvalid = options.onInvalid
+  constructor(options: ResponseReaderOptions) {
+    this.#options = options
   }
 
   push(chunk: Buffer): void {
@@ -354,22 +346,22 @@ export class ResponseReader {
   }
 
   #takeFrame(): boolean {
-    if (this.#bytes < PREFIX_BYTES) return false
-    if (this.#chunks[0]!.length < PREFIX_BYTES) this.#join()
+    if (this.#bytes < LENGTH_PREFIX_BYTES) return false
+    if (this.#chunks[0]!.length < LENGTH_PREFIX_BYTES) this.#join()
     const length = this.#chunks[0]!.readInt32BE(0)
-    if (length < this.frameBytesMin || length > this.#frameBytesMax) {
+    if (length < this.frameBytesMin || length > this.#options.frameBytesMax) {
       this.stop()
-      this.#onInvalid(length)
+      this.#options.onInvalid(length)
       return false
     }
-    const end = PREFIX_BYTES + length
+    const end = LENGTH_PREFIX_BYTES + length
     if (this.#bytes < end) return false
     if (this.#chunks[0]!.length < end) this.#join()
     const first = this.#chunks[0]!
     this.#bytes -= end
     if (first.length === end) this.#chunks.shift()
     else this.#chunks[0] = first.subarray(end)
-    this.#onFrame(first.subarray(PREFIX_BYTES, end))
+    this.#options.onFrame(first.subarray(LENGTH_PREFIX_BYTES, end))
     return true
   }
 

@@ -5,7 +5,7 @@
  */
 import { type TlsSettings } from "#core/ports/connector.ts"
 import { type AwsKeys, type BearerToken, type LoginSource } from "#core/ports/login-source.ts"
-import { hasSasl, hasTls, type SecurityProtocol } from "#core/model/security-protocol.ts"
+import { hasTls, type SecurityProtocol } from "#core/model/security-protocol.ts"
 
 export interface ClientSecurity {
   readonly protocol: SecurityProtocol
@@ -36,7 +36,3 @@ export type SaslLogin =
     }
 
 export const usesTls = ({ protocol }: ClientSecurity): boolean => hasTls(protocol)
-
-/** Returns the SASL credentials, or undefined if the protocol does not use SASL. */
-export const loginOf = ({ protocol, sasl }: ClientSecurity): SaslLogin | "missing" | undefined =>
-  hasSasl(protocol) ? (sasl ?? "missing") : undefined

@@ -28,10 +28,8 @@ export const firstSuccess = <A, E, R>(
         const fiber = yield* Effect.forkScoped(runAttempt(attempt))
         const ended = Effect.callback<void>((resume) => void fiber.addObserver(() => resume(Effect.void)))
         const settled = Effect.raceFirst(ended, Effect.exit(Deferred.await(first)))
-        yield* Effect.raceFirst(
-          settled,
-          Effect.andThen(Effect.sleep(nextAfterMs), () => extension(index))
-        )
+        const overdue = Effect.andThen(Effect.sleep(nextAfterMs), () => extension(index))
+        yield* Effect.raceFirst(settled, overdue)
         if (yield* Deferred.isDone(first)) break
       }
       return yield* Deferred.await(first)

@@ -4,10 +4,9 @@
  */
 import { Deferred, Effect, Semaphore } from "effect"
 import { type Uuid } from "#core/model/uuid.ts"
-import { Metadata } from "#core/protocol/api/03-metadata.ts"
 import { type Address } from "./address-book.ts"
 import { type ClientError } from "./client-error.ts"
-import { type Cluster } from "./cluster.ts"
+import { type Cluster, metadataOf } from "./cluster.ts"
 import { clientLimits } from "./limits.ts"
 
 /** The ids by topic name. A missing topic has UUID_ZERO. */
@@ -19,9 +18,8 @@ export const readTopicIds = (
   names: ReadonlySet<string>
 ): Effect.Effect<TopicIds, ClientError> => {
   if (names.size === 0) return Effect.succeed(new Map())
-  const body = { topics: Array.from(names, (name) => ({ name })), allowAutoTopicCreation: false }
   return Effect.map(
-    cluster.request(broker, { api: Metadata, body, items: names.size }),
+    cluster.request(broker, metadataOf(names)),
     ({ topics }) => new Map(topics.map(({ name, topicId }) => [name, topicId]))
   )
 }

@@ -11,16 +11,14 @@ import { Effect } from "effect"
 import { InitProducerId } from "#core/protocol/api/22-init-producer-id.ts"
 import { EndTxn } from "#core/protocol/api/26-end-txn.ts"
 import { TxnOffsetCommit } from "#core/protocol/api/28-txn-offset-commit.ts"
-import { errorCodes } from "#core/protocol/error-codes.ts"
 import { buildBatch } from "#core/records/build-batch.ts"
-import { type Address } from "./address-book.ts"
-import { type ClientError } from "./client-error.ts"
-import { type Cluster, type ClusterError } from "./cluster.ts"
-import { atCoordinator } from "./coordinators.ts"
+import { type Cluster, type ClusterError, type BrokerRequest } from "./cluster.ts"
+import { atCoordinator, atGroup } from "./coordinators.ts"
 import { fetchGroupOffsets, PENDING_OFFSET } from "./admin/groups.ts"
-import { checkErrorCode, retrying, unavailable } from "./leaders.ts"
+import { checkErrorCode, retrying, unavailable, checkErrorCodes } from "./leaders.ts"
 import { byTopic, type PartitionOffset } from "./admin/list-offsets.ts"
 import { type ProducerBatch, sendBatch } from "./producer.ts"
+import { type ResponseOf } from "#core/protocol/schema.ts"
 
 export interface TransactionalProducer {
   /** Each partition may have only one call in progress. */
@@ -46,20 +44,15 @@ export const initTransactionalProducer = Effect.fnUntraced(function* (
   { transactionalId, timeoutMs }: TransactionalOptions
 ): Effect.fn.Return<TransactionalProducer, ClusterError> {
   const coordinator = { type: "transaction", key: transactionalId, timeoutMs } as const
-  const requestIdentity = (
-    operation: string,
-    send: (
-      address: Address
-    ) => Effect.Effect<{ errorCode: number; producerId: number; producerEpoch: number }, ClientError>
-  ) =>
-    atCoordinator(cluster, { ...coordinator, operation }, (address) =>
-      Effect.flatMap(send(address), ({ errorCode, producerId, producerEpoch }) =>
-        Effect.as(checkErrorCode(errorCode, operation), { producerId, producerEpoch })
-      )
+  const requestIdentity = <A extends typeof InitProducerId | typeof EndTxn>(request: BrokerRequest<A>) =>
+    atCoordinator(cluster, { ...coordinator, operation: request.api.name }, (address) =>
+      Effect.flatMap(cluster.request(address, request), (response) => {
+        const { errorCode, producerId, producerEpoch } = response as ResponseOf<typeof InitProducerId | typeof EndTxn>
+        return Effect.as(checkErrorCode(errorCode, request.api.name), { producerId, producerEpoch })
+      })
     )
-  let identity = yield* requestIdentity("InitProducerId", (address) =>
-    cluster.request(address, { api: InitProducerId, body: { transactionalId, transactionTimeoutMs: timeoutMs } })
-  )
+  const initBody = { transactionalId, transactionTimeoutMs: timeoutMs }
+  let identity = yield* requestIdentity({ api: InitProducerId, body: initBody })
   /** The next sequence number of each partition. A new epoch starts again at 0. */
   const sequences = new Map<string, number>()
 
@@ -75,18 +68,15 @@ export const initTransactionalProducer = Effect.fnUntraced(function* (
       sequences.set(place, baseSequence + batch.records.length)
     }),
     sendOffsets: (groupId, offsets) =>
-      atCoordinator(cluster, { type: "group", key: groupId, operation: "TxnOffsetCommit", timeoutMs }, (address) => {
+      atGroup(cluster, { groupId, timeoutMs }, "TxnOffsetCommit", function* (address) {
         const body = { transactionalId, groupId, ...identity, topics: offsetsByTopic(offsets) }
-        return Effect.flatMap(cluster.request(address, { api: TxnOffsetCommit, ...PROTOCOL_2, body }), ({ topics }) => {
-          const codes = topics.flatMap(({ partitions }) => partitions.map(({ errorCode }) => errorCode))
-          return checkErrorCode(codes.find((code) => code !== errorCodes.NONE) ?? errorCodes.NONE, "TxnOffsetCommit")
-        })
+        const { topics } = yield* cluster.request(address, { api: TxnOffsetCommit, ...PROTOCOL_2, body })
+        const results = topics.flatMap(({ partitions }) => partitions)
+        yield* checkErrorCodes(results, "TxnOffsetCommit")
       }),
     end: Effect.fnUntraced(function* (outcome) {
       const body = { transactionalId, ...identity, committed: outcome === "commit" }
-      identity = yield* requestIdentity("EndTxn", (address) =>
-        cluster.request(address, { api: EndTxn, ...PROTOCOL_2, body })
-      )
+      identity = yield* requestIdentity({ api: EndTxn, ...PROTOCOL_2, body })
       sequences.clear()
     })
   }
@@ -99,17 +89,13 @@ export const fetchStableOffsets = (
   timeoutMs: number
 ): Effect.Effect<ReadonlyArray<PartitionOffset>, ClusterError> => {
   const operation = `OffsetFetch of ${groupId}`
-  return atCoordinator(
-    cluster,
-    { type: "group", key: groupId, operation, timeoutMs },
-    Effect.fnUntraced(function* (coordinator) {
-      const group = { groupId, coordinator, protocolType: "", state: "", type: "" }
-      const offsets = (yield* fetchGroupOffsets(cluster, [group], { requireStable: true })).get(groupId)!
-      if ("_tag" in offsets) return yield* offsets
-      if (offsets.every(({ offset }) => offset !== PENDING_OFFSET)) return offsets
-      return yield* unavailable(operation, "a transaction has pending offsets")
-    })
-  )
+  return atGroup(cluster, { groupId, timeoutMs }, operation, function* (coordinator) {
+    const group = { groupId, coordinator }
+    const offsets = (yield* fetchGroupOffsets(cluster, [group], { requireStable: true })).get(groupId)!
+    if ("_tag" in offsets) return yield* offsets
+    if (offsets.every(({ offset }) => offset !== PENDING_OFFSET)) return offsets
+    return yield* unavailable(operation, "a transaction has pending offsets")
+  })
 }
 
 const offsetsByTopic = (offsets: ReadonlyArray<PartitionOffset>) =>

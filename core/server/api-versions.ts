@@ -8,14 +8,7 @@ import { errorCodes } from "#core/protocol/error-codes.ts"
 import { type AdvertisedVersions } from "#core/protocol/registry.ts"
 import { type RequestOf, type ResponseInput } from "#core/protocol/schema.ts"
 
-interface Feature {
-  readonly name: string
-  readonly levelMin: number
-  readonly levelMax: number
-  readonly level: number
-}
-
-export const FEATURES: ReadonlyArray<Feature> = [
+export const FEATURES = [
   // This enables the consumer protocol (KIP-848).
   { name: "group.version", levelMin: 0, levelMax: 1, level: 1 },
   // Tools show this level as the cluster's version. Level 30 is Kafka 4.3, whose APIs the agent serves. No client
@@ -24,7 +17,7 @@ export const FEATURES: ReadonlyArray<Feature> = [
   { name: "share.version", levelMin: 0, levelMax: 1, level: 1 },
   // Level 2 makes clients use transaction protocol 2 (KIP-890).
   { name: "transaction.version", levelMin: 0, levelMax: 2, level: 2 }
-]
+] as const
 
 /** The Java producer rereads the features only when this epoch has increased. */
 export const FEATURES_EPOCH = 2

@@ -31,7 +31,10 @@ export class ConnectionAdmission {
     if (this.count >= connectionsMax || ofAddress >= (byAddress.get(address) ?? perAddressMax)) return undefined
     this.count += 1
     this.byAddress.add(address, 1)
-    return () => this.leave(address)
+    return () => {
+      this.count -= 1
+      this.byAddress.add(address, -1)
+    }
   }
 
   /** Returns whether the limits leave ample room for this many more connections from the peer's address. */
@@ -48,10 +51,5 @@ export class ConnectionAdmission {
   get usage(): number | undefined {
     const { connectionsMax } = this.limits()
     return connectionsMax === 0 ? undefined : this.count / connectionsMax
-  }
-
-  private leave(address: string): void {
-    this.count -= 1
-    this.byAddress.add(address, -1)
   }
 }

@@ -77,7 +77,7 @@ export const makeConnectionSet = Effect.fnUntraced(function* (
   const clock = yield* Clock.Clock
   const nowMs = (): number => monotonicMsOf(clock)
   const turns = new NewcomerTurns(nowMs, report)
-  const logClosed = closedConnectionLog(listener, clock)
+  const closedLog = new LogLimiter({ pauseMs: serverLimits.closedLogMs, keysMax: serverLimits.refusedClientsMax })
   const serve: Serve = (transport, policy, { hasWaited, principal }) => {
     const order = counters.connectionsAccepted++
     const context: ConnectionContext = {
@@ -101,7 +101,10 @@ export const makeConnectionSet = Effect.fnUntraced(function* (
         if (manner === "orderly") return
         counters.connectionsFailed++
         if (manner === "refused") return
-        report(logClosed(connection.info.peer, reason))
+        // Any client that reaches the port can cause a fault, so warnings are rate-limited per host.
+        const { peer } = connection.info
+        const admitted = closedLog.admit(hostOfPeer(peer), nowMs())
+        report(logEvent("connection.closed", { peer, listener, reason, ...admitted }, admitted ? "Warn" : "Debug"))
       }
     }
     const connection = new Connection(transport, listener, context)
@@ -135,25 +138,6 @@ export const makeConnectionSet = Effect.fnUntraced(function* (
   return { accept, count, countUnused, endQuiet, redirectClients: redirectClients(open, listener) }
 })
 
-/**
- * Logs connections that were closed because of a fault. Any client that reaches the port can cause a fault, so warnings
- * are rate-limited per host. Events above the limit are logged at debug level.
- */
-const closedConnectionLog = (
-  listener: string,
-  clock: Clock.Clock
-): ((peer: string, reason: string) => Effect.Effect<void>) => {
-  const limiter = new LogLimiter({ pauseMs: serverLimits.closedLogMs, keysMax: serverLimits.refusedClientsMax })
-  return (peer, reason) => {
-    const admitted = limiter.admit(hostOfPeer(peer), monotonicMsOf(clock))
-    return logEvent(
-      "connection.closed",
-      { peer, listener, reason, ...admitted },
-      admitted === undefined ? "Debug" : "Warn"
-    )
-  }
-}
-
 type Serve = (
   transport: AcceptedTransport,
   policy: ConnectionPolicy,
@@ -186,10 +170,12 @@ const acceptor =
     else queue.accept(transport, { begin, onGone })
   }
 
-const countIdle = (open: ReadonlyMap<Connection, ConnectionPolicy>, sinceMs: number): number =>
+type OpenConnections = ReadonlyMap<Connection, ConnectionPolicy>
+
+const countIdle = (open: OpenConnections, sinceMs: number): number =>
   open.keys().reduce((sum, connection) => sum + Number(connection.isIdleSince(sinceMs)), 0)
 
-const redirectClients = (open: ReadonlyMap<Connection, ConnectionPolicy>, listener: string): Effect.Effect<void> =>
+const redirectClients = (open: OpenConnections, listener: string): Effect.Effect<void> =>
   Effect.gen(function* () {
     const sent = new Map(open)
     yield* checkAll(sent, listener, (connection) => connection.endWaits())
@@ -205,11 +191,7 @@ const redirectClients = (open: ReadonlyMap<Connection, ConnectionPolicy>, listen
 
 type Check = (connection: Connection, policy: ConnectionPolicy, nowMs: number) => void
 
-const checkAll = (
-  open: ReadonlyMap<Connection, ConnectionPolicy>,
-  listener: string,
-  check: Check
-): Effect.Effect<void> =>
+const checkAll = (open: OpenConnections, listener: string, check: Check): Effect.Effect<void> =>
   Effect.flatMap(monotonicMs, (nowMs) => {
     let defect: string | undefined
     for (const [connection, policy] of open) {

@@ -125,7 +125,7 @@ export const makeDispatcher = (options: DispatcherOptions): RequestDispatcher =>
       if (isNewerApiVersions(header)) return Effect.succeed(rejectNewerApiVersions(options, header))
       body = decodeRequestBody(served.get(header.apiKey)!.api, header, frame)
     } catch (error) {
-      return Effect.succeed(refuse(options, error, { frame, connection, handles }))
+      return Effect.succeed(refuse(options, error, frame, connection, handles))
     }
     const { apiKey, apiVersion, clientId } = header
     const { api, handle } = served.get(apiKey)!
@@ -196,11 +196,9 @@ const rejectNewerApiVersions = (
 const refuse = (
   { counters, served, onUnsupported, telemetry }: DispatcherOptions,
   error: unknown,
-  {
-    frame,
-    connection,
-    handles
-  }: { readonly frame: Buffer; readonly connection: ConnectionInfo; readonly handles: RequestHandles }
+  frame: Buffer,
+  connection: ConnectionInfo,
+  handles: RequestHandles
 ): Hangup => {
   if (!(error instanceof ProtocolError)) throw error
   const isUnsupported = error.reason === "unknown-api" || error.reason === "unsupported-version"
@@ -249,11 +247,8 @@ const encode = (api: Api, header: RequestHeader, reply: Reply<unknown>, throttle
     return { ...NOTHING, errors: "unsent" in reply ? encode(api, header, reply.unsent).errors : CLOSED }
   if (reply instanceof EncodedReply) {
     const { frame, errors } = reply
-    return {
-      chunks: readdressResponse({ api, version, frame, correlationId, throttleTimeMs }),
-      byteLength: frame.length,
-      errors
-    }
+    const chunks = readdressResponse({ api, version, frame, correlationId, throttleTimeMs })
+    return { chunks, byteLength: frame.length, errors }
   }
   const body = throttleTimeMs === 0 ? reply : { ...(reply as object), throttleTimeMs }
   return encodeResponse({ api, version, correlationId, body: body as never })

@@ -13,7 +13,8 @@ import { type EventName, logEvent } from "#core/telemetry/log-events.ts"
 import { serverLimits } from "./limits.ts"
 import { type RequestContext } from "./reply.ts"
 
-type Client = Pick<RequestContext, "clientId" | "peer">
+type Client = Pick<RequestContext, "peer"> & { readonly clientId?: string | null }
+type Principal = Pick<RequestContext, "principal" | "peer">
 
 export class RefusalLog {
   readonly #clock: Clock.Clock
@@ -23,20 +24,11 @@ export class RefusalLog {
     this.#clock = clock
   }
 
-  tooManyTransactionalIds(
-    { principal, peer }: Pick<RequestContext, "principal" | "peer">,
-    transactionalId: string
-  ): Effect.Effect<void> {
+  tooManyTransactionalIds({ principal, peer }: Principal, transactionalId: string): Effect.Effect<void> {
+    const fix = `reuse transactional ids, raise the limit of ${truncate(principal)} in max.transactional.ids.per.principal.overrides, or lower transactional.id.expiration.ms`
+    const fields = { principal: truncate(principal), transactionalId: truncate(transactionalId), fix }
     // Leave out the client id, which the Java client derives from the transactional id.
-    return this.#warn(
-      "transaction.id_limit_reached",
-      { clientId: null, peer },
-      {
-        principal: truncate(principal),
-        transactionalId: truncate(transactionalId),
-        fix: `reuse transactional ids, raise the limit of ${truncate(principal)} in max.transactional.ids.per.principal.overrides, or lower transactional.id.expiration.ms`
-      }
-    )
+    return this.#warn("transaction.id_limit_reached", { peer }, fields)
   }
 
   /** librdkafka reports only a timeout for such an id, and kafkajs reports a missing group coordinator. */
@@ -83,7 +75,7 @@ export class RefusalLog {
 
   /** Metadata has no field for a message, so the client sees only POLICY_VIOLATION. */
   noRoomForTopic({ peer }: Client, topic: string): Effect.Effect<void> {
-    return this.#warn("topic.limit_reached", { clientId: null, peer }, { topic, fix: NO_ROOM_FOR_TOPICS })
+    return this.#warn("topic.limit_reached", { peer }, { topic, fix: NO_ROOM_FOR_TOPICS })
   }
 
   commitMarker(client: Client): Effect.Effect<void> {
@@ -102,16 +94,11 @@ export class RefusalLog {
     })
   }
 
-  tooManyProducers({ principal, peer }: Pick<RequestContext, "principal" | "peer">): Effect.Effect<void> {
+  tooManyProducers({ principal, peer }: Principal): Effect.Effect<void> {
+    const fix =
+      "let the application keep its producers, or name it in max.producers.per.principal.overrides. If meridian status shows all_producers as full, give all agents more memory"
     // Leave out the client id. The Java client gives each producer a different one, which would defeat the rate limit.
-    return this.#warn(
-      "produce.producer_limit_reached",
-      { clientId: null, peer },
-      {
-        principal: truncate(principal),
-        fix: "let the application keep its producers, or name it in max.producers.per.principal.overrides. If meridian status shows all_producers as full, give all agents more memory"
-      }
-    )
+    return this.#warn("produce.producer_limit_reached", { peer }, { principal: truncate(principal), fix })
   }
 
   #warn(event: EventName, client: Client, fields: Readonly<Record<string, string>>): Effect.Effect<void> {

@@ -162,11 +162,8 @@ export class SaslSession implements Login {
     }
   }
 
-  #accept({
-    user,
-    token,
-    lifetimeMs = Infinity
-  }: SaslStep & { readonly kind: "accepted" }): Effect.Effect<TokenResponse | Hangup> {
+  #accept(step: SaslStep & { readonly kind: "accepted" }): Effect.Effect<TokenResponse | Hangup> {
+    const { user, token, lifetimeMs = Infinity } = step
     const { sessionMsMax, clock, log } = this.#options
     const earlier = this.#session
     if (earlier !== undefined && earlier.user !== user) {

@@ -5,7 +5,7 @@ import { DescribeConfigs, RESOURCE_TYPES } from "#core/protocol/api/32-describe-
 import { type ResponseOf } from "#core/protocol/schema.ts"
 import { type Cluster, type ClusterError } from "../cluster.ts"
 import { CLIENT_SOFTWARE } from "../connection.ts"
-import { checkErrorCode, retrying, unavailable } from "../leaders.ts"
+import { checkErrorCode, retrying, unavailable, atAnyBroker } from "../leaders.ts"
 
 interface BrokerConfigValue {
   readonly name: string
@@ -53,10 +53,7 @@ const valueOf = ({ name, value, isSensitive, isDefault, configSource, synonyms }
 export const describeFeatures = (
   cluster: Cluster,
   timeoutMs: number
-): Effect.Effect<ReadonlyMap<string, number>, ClusterError> => {
-  const operation = ApiVersions.name
-  const request = { api: ApiVersions, body: CLIENT_SOFTWARE }
-  return retrying(cluster, { operation, timeoutMs }, ({ from }) =>
-    Effect.tap(cluster.request(from, request), ({ errorCode }) => checkErrorCode(errorCode, operation))
-  ).pipe(Effect.map(({ finalizedFeatures }) => new Map(finalizedFeatures.map((f) => [f.name, f.maxVersionLevel]))))
-}
+): Effect.Effect<ReadonlyMap<string, number>, ClusterError> =>
+  atAnyBroker(cluster, { api: ApiVersions, body: CLIENT_SOFTWARE }, timeoutMs, (response) => [response]).pipe(
+    Effect.map(({ finalizedFeatures }) => new Map(finalizedFeatures.map((each) => [each.name, each.maxVersionLevel])))
+  )

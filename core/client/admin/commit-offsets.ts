@@ -3,7 +3,7 @@ import { Effect } from "effect"
 import { OffsetCommit } from "#core/protocol/api/08-offset-commit.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import { type Cluster, type ClusterError } from "../cluster.ts"
-import { atCoordinator } from "../coordinators.ts"
+import { atGroup, type GroupRequest } from "../coordinators.ts"
 import { type CommittedOffset } from "./groups.ts"
 import { checkErrorCode } from "../leaders.ts"
 import { byTopic } from "./list-offsets.ts"
@@ -17,21 +17,18 @@ const COORDINATOR_ERRORS: ReadonlySet<number> = new Set([
   errorCodes.COORDINATOR_LOAD_IN_PROGRESS
 ])
 
-interface Commit {
-  readonly groupId: string
+interface Commit extends GroupRequest {
   readonly offsets: ReadonlyArray<CommittedOffset>
-  readonly timeoutMs: number
   /** If true, the commit claims a member that does not exist. The broker checks the permissions, and stores nothing. */
   readonly isProbe?: boolean
-  /** Called for each request that fails, because the coordinator may still store its offsets later. */
-  readonly onFailedRequest?: () => void
 }
 
 /** Returns an error code for each offset. The code is UNKNOWN_MEMBER_ID if the group has members. */
 export const commitOffsets = (
   cluster: Cluster,
-  { groupId, offsets, timeoutMs, isProbe = false, onFailedRequest }: Commit
+  { offsets, isProbe = false, ...group }: Commit
 ): Effect.Effect<ReadonlyArray<number>, ClusterError> => {
+  const { groupId } = group
   const operation = `OffsetCommit of ${groupId}`
   const body = {
     groupId,
@@ -43,25 +40,15 @@ export const commitOffsets = (
       committedMetadata: metadata
     }))
   }
-  return atCoordinator(
-    cluster,
-    { type: "group", key: groupId, operation, timeoutMs },
-    Effect.fnUntraced(
-      function* (coordinator) {
-        const request = { api: OffsetCommit, versionMax: TOPICS_BY_NAME, body, items: offsets.length }
-        const { topics } = yield* cluster.request(coordinator, request)
-        const byPlace = new Map(
-          topics.flatMap(({ name, partitions }) =>
-            partitions.map(({ partitionIndex, errorCode }) => [`${name}/${partitionIndex}`, errorCode])
-          )
-        )
-        const codes = offsets.map(
-          ({ topic, partition }) => byPlace.get(`${topic}/${partition}`) ?? errorCodes.UNKNOWN_SERVER_ERROR
-        )
-        yield* checkErrorCode(codes.find((code) => COORDINATOR_ERRORS.has(code)) ?? errorCodes.NONE, operation)
-        return codes
-      },
-      Effect.tapError(() => Effect.sync(() => onFailedRequest?.()))
+  return atGroup(cluster, group, operation, function* (coordinator) {
+    const request = { api: OffsetCommit, versionMax: TOPICS_BY_NAME, body, items: offsets.length }
+    const byPlace = new Map<string, number>()
+    for (const { name, partitions } of (yield* cluster.request(coordinator, request)).topics)
+      for (const { partitionIndex, errorCode } of partitions) byPlace.set(`${name}/${partitionIndex}`, errorCode)
+    const codes = offsets.map(
+      ({ topic, partition }) => byPlace.get(`${topic}/${partition}`) ?? errorCodes.UNKNOWN_SERVER_ERROR
     )
-  )
+    yield* checkErrorCode(codes.find((code) => COORDINATOR_ERRORS.has(code)) ?? errorCodes.NONE, operation)
+    return codes
+  })
 }

@@ -5,8 +5,8 @@ import { OffsetDelete } from "#core/protocol/api/47-offset-delete.ts"
 import { DeleteShareGroupOffsets } from "#core/protocol/api/92-delete-share-group-offsets.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import { type Cluster, type ClusterError } from "../cluster.ts"
-import { atCoordinator } from "../coordinators.ts"
-import { checkErrorCode } from "../leaders.ts"
+import { atGroup } from "../coordinators.ts"
+import { checkErrorCodes } from "../leaders.ts"
 import { type ListedGroup } from "./groups.ts"
 import { byTopic, type PartitionPlace } from "./list-offsets.ts"
 
@@ -22,24 +22,19 @@ export const deleteGroup = (
 ): Effect.Effect<void, ClusterError> => {
   const operation = places === undefined ? `DeleteGroups of ${groupId}` : `deletion of offsets of ${groupId}`
   const topics = byTopic(places ?? [], ({ partition }) => ({ partitionIndex: partition }))
-  return atCoordinator(
-    cluster,
-    { type: "group", key: groupId, operation, timeoutMs },
-    Effect.fnUntraced(function* (coordinator) {
-      let results: ReadonlyArray<{ readonly errorCode: number }>
-      if (places === undefined) {
-        results = (yield* cluster.request(coordinator, { api: DeleteGroups, body: { groupsNames: [groupId] } })).results
-      } else if (type === "share") {
-        const body = { groupId, topics: topics.map(({ name }) => ({ topicName: name })) }
-        const response = yield* cluster.request(coordinator, { api: DeleteShareGroupOffsets, body })
-        results = [response, ...response.responses]
-      } else {
-        const response = yield* cluster.request(coordinator, { api: OffsetDelete, body: { groupId, topics } })
-        results = [response, ...response.topics.flatMap(({ partitions }) => partitions)]
-      }
-      for (const { errorCode } of results) {
-        if (errorCode !== errorCodes.GROUP_ID_NOT_FOUND) yield* checkErrorCode(errorCode, operation)
-      }
-    })
-  )
+  return atGroup(cluster, { groupId, timeoutMs }, operation, function* (coordinator) {
+    let results: ReadonlyArray<{ readonly errorCode: number }>
+    if (places === undefined) {
+      results = (yield* cluster.request(coordinator, { api: DeleteGroups, body: { groupsNames: [groupId] } })).results
+    } else if (type === "share") {
+      const body = { groupId, topics: topics.map(({ name }) => ({ topicName: name })) }
+      const response = yield* cluster.request(coordinator, { api: DeleteShareGroupOffsets, body })
+      results = [response, ...response.responses]
+    } else {
+      const response = yield* cluster.request(coordinator, { api: OffsetDelete, body: { groupId, topics } })
+      results = [response, ...response.topics.flatMap(({ partitions }) => partitions)]
+    }
+    const relevant = results.filter(({ errorCode }) => errorCode !== errorCodes.GROUP_ID_NOT_FOUND)
+    yield* checkErrorCodes(relevant, operation)
+  })
 }

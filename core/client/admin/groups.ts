@@ -10,7 +10,7 @@ import { type Address } from "../address-book.ts"
 import { clientLimits } from "../limits.ts"
 import { isUnsupportedVersion } from "../client-error.ts"
 import { type Cluster, type ClusterError } from "../cluster.ts"
-import { atCoordinator } from "../coordinators.ts"
+import { atGroup } from "../coordinators.ts"
 import { checkErrorCode, refusalOf, retrying, toClusterError, unavailable } from "../leaders.ts"
 
 export interface ListedGroup {
@@ -56,27 +56,18 @@ export const listGroups = (
   timeoutMs: number
 ): Effect.Effect<ReadonlyArray<ListedGroup>, ClusterError> => {
   const operation = "ListGroups"
-  return Effect.map(
-    retrying(cluster, { operation, timeoutMs }, ({ brokers }) =>
-      Effect.forEach(
-        brokers.values(),
-        Effect.fnUntraced(function* (address) {
-          const { errorCode, groups } = yield* cluster.request(address, { api: ListGroups, body: {}, items: "all" })
-          yield* checkErrorCode(errorCode, operation)
-          return groups.map(({ groupId, protocolType, groupState: state, groupType }) => ({
-            groupId,
-            protocolType,
-            state,
-            type: groupType.toLowerCase(),
-            coordinator: address
-          }))
-        }),
-        { concurrency: "unbounded" }
-      )
-    ),
-    // A group whose coordinator changes during the listing may be listed by two brokers.
-    (found) => [...new Map(found.flat().map((group) => [group.groupId, group])).values()]
+  const list = Effect.fnUntraced(function* (coordinator: Address) {
+    const { errorCode, groups } = yield* cluster.request(coordinator, { api: ListGroups, body: {}, items: "all" })
+    yield* checkErrorCode(errorCode, operation)
+    return groups.map(({ groupId, protocolType, groupState: state, groupType }) => {
+      return { groupId, protocolType, state, type: groupType.toLowerCase(), coordinator }
+    })
+  })
+  const listing = retrying(cluster, { operation, timeoutMs }, ({ brokers }) =>
+    Effect.forEach(brokers.values(), list, { concurrency: "unbounded" })
   )
+  // A group whose coordinator changes during the listing may be listed by two brokers.
+  return Effect.map(listing, (found) => [...new Map(found.flat().map((group) => [group.groupId, group])).values()])
 }
 
 /**
@@ -92,10 +83,8 @@ export const findGroupsWithMembers = Effect.fnUntraced(function* (
   const stateless = groups.filter(({ state }) => state === "")
   for (const [address, own] of Map.groupBy(stateless, ({ coordinator }) => coordinator)) {
     for (const some of chunksOf(own, clientLimits.groupsPerRequest)) {
-      const sending = cluster.request(address, {
-        api: DescribeGroups,
-        body: { groups: some.map(({ groupId }) => groupId) }
-      })
+      const body = { groups: some.map(({ groupId }) => groupId) }
+      const sending = cluster.request(address, { api: DescribeGroups, body })
       const described = yield* Effect.mapError(sending, (error) => toClusterError(operation, error))
       for (const { groupId, groupState, errorCode } of described.groups) {
         yield* checkErrorCode(errorCode, `${operation} of ${groupId}`)
@@ -115,11 +104,11 @@ export type GroupOffsets = ReadonlyArray<CommittedOffset> | ClusterError
  */
 export const fetchGroupOffsets = Effect.fnUntraced(function* (
   cluster: Cluster,
-  groups: ReadonlyArray<ListedGroup>,
+  groups: ReadonlyArray<Pick<ListedGroup, "groupId" | "coordinator">>,
   options: OffsetOptions = {}
 ): Effect.fn.Return<ReadonlyMap<string, GroupOffsets>> {
   const found = new Map<string, GroupOffsets>()
-  const fetchFromBroker = Effect.fnUntraced(function* ([address, own]: [Address, ReadonlyArray<ListedGroup>]) {
+  const fetchFromBroker = Effect.fnUntraced(function* ([address, own]: [Address, typeof groups]) {
     let failure: ClusterError | undefined
     for (const some of chunksOf(own, clientLimits.groupsPerRequest)) {
       const result =
@@ -141,15 +130,11 @@ export const fetchOffsetsOfGroup = (
   groupId: string,
   timeoutMs: number
 ): Effect.Effect<ReadonlyArray<CommittedOffset>, ClusterError> =>
-  atCoordinator(
-    cluster,
-    { type: "group", key: groupId, operation: `OffsetFetch of ${groupId}`, timeoutMs },
-    Effect.fnUntraced(function* (coordinator) {
-      const [response] = yield* requestGroupOffsets(cluster, coordinator, [{ groupId }], {})
-      const offsets = response === undefined ? lacksGroup() : offsetsIn(groupId, response)
-      return "_tag" in offsets ? yield* offsets : offsets
-    })
-  )
+  atGroup(cluster, { groupId, timeoutMs }, `OffsetFetch of ${groupId}`, function* (coordinator) {
+    const [response] = yield* requestGroupOffsets(cluster, coordinator, [{ groupId }], {})
+    const offsets = response === undefined ? lacksGroup() : offsetsIn(groupId, response)
+    return "_tag" in offsets ? yield* offsets : offsets
+  })
 
 const lacksGroup = (): ClusterError => unavailable("OffsetFetch", "the response does not contain the group")
 

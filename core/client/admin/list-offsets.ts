@@ -3,7 +3,7 @@ import { Effect } from "effect"
 import { ListOffsets } from "#core/protocol/api/02-list-offsets.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import { type Cluster, type ClusterError } from "../cluster.ts"
-import { atLeaders, refusalOf } from "../leaders.ts"
+import { atLeaders, refusalOf, checkErrorCode } from "../leaders.ts"
 
 export interface PartitionPlace {
   readonly topic: string
@@ -76,13 +76,13 @@ const listed = (
     cluster,
     { places, name: "ListOffsets", timeoutMs },
     Effect.fnUntraced(function* (leader, some) {
-      const body = requestOf(some, timestampMs, timeoutMs)
+      const requested = byTopic(some, ({ partition }) => ({ partitionIndex: partition, timestamp: timestampMs }))
+      const body = { replicaId: CONSUMER, isolationLevel: 0, timeoutMs, topics: requested }
       const { topics } = yield* cluster.request(leader, { api: ListOffsets, versionMin: 1, body, items: some.length })
       const found: Array<Listed> = []
       for (const { name: topic, partitions } of topics) {
         for (const { partitionIndex: partition, errorCode, offset, timestamp, leaderEpoch } of partitions) {
-          const refusal = refusalOf(errorCode, `ListOffsets of ${topic}/${partition}`)
-          if (refusal !== undefined) return yield* refusal
+          yield* checkErrorCode(errorCode, `ListOffsets of ${topic}/${partition}`)
           found.push({ topic, partition, offset, timestamp: Number(timestamp), leaderEpoch })
         }
       }
@@ -90,13 +90,6 @@ const listed = (
       return yield* refusalOf(errorCodes.UNKNOWN_SERVER_ERROR, "ListOffsets")!
     })
   )
-
-const requestOf = (places: ReadonlyArray<PartitionPlace>, timestamp: number, timeoutMs: number) => ({
-  replicaId: CONSUMER,
-  isolationLevel: 0,
-  timeoutMs,
-  topics: byTopic(places, ({ partition }) => ({ partitionIndex: partition, timestamp }))
-})
 
 /** Groups partitions by topic, in the form that requests use. */
 export const byTopic = <Place extends PartitionPlace, Entry>(

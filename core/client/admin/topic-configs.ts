@@ -1,10 +1,9 @@
 /** Reads the configs of topics. It works with brokers since Kafka 0.11. */
 import { Effect } from "effect"
-import { DescribeConfigs } from "#core/protocol/api/32-describe-configs.ts"
-import { errorCodes } from "#core/protocol/error-codes.ts"
+import { DescribeConfigs, RESOURCE_TYPES } from "#core/protocol/api/32-describe-configs.ts"
 import { type ResponseOf } from "#core/protocol/schema.ts"
 import { changedError, type Cluster, type ClusterError } from "../cluster.ts"
-import { refusalOf, retrying } from "../leaders.ts"
+import { refusalOf, atAnyBroker } from "../leaders.ts"
 
 export interface TopicConfig {
   readonly name: string
@@ -20,7 +19,6 @@ export interface TopicConfig {
 /** The configs by topic name. A topic that cannot be described has an error instead of its configs. */
 export type TopicConfigs = ReadonlyMap<string, ReadonlyArray<TopicConfig> | ClusterError>
 
-const TOPIC = 2
 const SOURCE_TOPIC = 1
 /** Version 0, the only one in Kafka 0.11 and 1.0, reports only whether a value is the default. */
 const NO_SOURCE = -1
@@ -32,14 +30,11 @@ export const topicConfigs = (
   timeoutMs: number,
   configurationKeys: ReadonlyArray<string> | null = null
 ): Effect.Effect<TopicConfigs, ClusterError> => {
-  const operation = "DescribeConfigs"
-  const items = topics.length
-  const body = {
-    resources: topics.map((resourceName) => ({ resourceType: TOPIC, resourceName, configurationKeys }))
-  }
-  return retrying(cluster, { operation, timeoutMs }, ({ from }) =>
-    cluster.request(from, { api: DescribeConfigs, body, items })
-  ).pipe(Effect.map(({ results }) => new Map(results.map((result) => [result.resourceName, configsOrError(result)]))))
+  const resourceType = RESOURCE_TYPES.topic
+  const body = { resources: topics.map((resourceName) => ({ resourceType, resourceName, configurationKeys })) }
+  return atAnyBroker(cluster, { api: DescribeConfigs, body, items: topics.length }, timeoutMs).pipe(
+    Effect.map(({ results }) => new Map(results.map((result) => [result.resourceName, configsOrError(result)])))
+  )
 }
 
 type Described = ResponseOf<typeof DescribeConfigs>["results"][number]
@@ -52,6 +47,5 @@ const configOf = (config: Described["configs"][number]): TopicConfig => {
 const configsOrError = (result: Described): ReadonlyArray<TopicConfig> | ClusterError => {
   const refusal = refusalOf(result.errorCode, `DescribeConfigs of ${result.resourceName}`)
   if (refusal === undefined) return result.configs.map(configOf)
-  const { errorMessage, errorCode } = result
-  return errorCode === errorCodes.NONE || !errorMessage ? refusal : changedError(refusal, { cause: errorMessage })
+  return result.errorMessage ? changedError(refusal, { cause: result.errorMessage }) : refusal
 }

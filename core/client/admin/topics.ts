@@ -7,7 +7,7 @@ import { DeleteTopics } from "#core/protocol/api/20-delete-topics.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import { type Api, type ResponseOf } from "#core/protocol/schema.ts"
 import { type BrokerRequest, changedError, type Cluster, type ClusterError } from "../cluster.ts"
-import { checkErrorCode, type ItemOutcome, refusalIn, retrying, unavailable } from "../leaders.ts"
+import { checkErrorCode, type ItemOutcome, refusalIn, retrying, unavailable, atAnyBroker } from "../leaders.ts"
 import { listOffsetsAt, type PartitionPlace, type When } from "./list-offsets.ts"
 
 /** From v6 on, topics may be identified by id instead of by name. */
@@ -16,12 +16,10 @@ const DELETE_BY_NAME = 5
 /** Returns the topics that the user may describe, except the internal ones. */
 export const listTopics = (cluster: Cluster, timeoutMs: number) => {
   const request = { api: Metadata, body: { topics: null, allowAutoTopicCreation: false }, items: "all" } as const
-  return Effect.map(
-    retrying(cluster, { operation: Metadata.name, timeoutMs }, ({ from }) => cluster.request(from, request)),
-    ({ topics }) =>
-      topics.flatMap(({ name, isInternal, partitions }) =>
-        isInternal ? [] : { name: name!, partitions: partitions.length }
-      )
+  return Effect.map(atAnyBroker(cluster, request, timeoutMs), ({ topics }) =>
+    topics.flatMap(({ name, isInternal, partitions }) =>
+      isInternal ? [] : { name: name!, partitions: partitions.length }
+    )
   )
 }
 
@@ -96,12 +94,8 @@ export const deleteTopics = (
   topicNames: ReadonlyArray<string>,
   timeoutMs: number
 ): Effect.Effect<ReadonlyMap<string, ClusterError>, ClusterError> => {
-  const call = {
-    api: DeleteTopics,
-    versionMax: DELETE_BY_NAME,
-    body: { topicNames, timeoutMs },
-    items: topicNames.length
-  }
+  const body = { topicNames, timeoutMs }
+  const call = { api: DeleteTopics, versionMax: DELETE_BY_NAME, body, items: topicNames.length }
   return atController(cluster, { operation: DeleteTopics.name, timeoutMs }, call, ({ responses }) => {
     const refusals = new Map<string, ClusterError>()
     for (const name of topicNames) {

@@ -7,7 +7,7 @@ import { Fetch } from "#core/protocol/api/01-fetch.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
 import { type Cluster, ClusterError } from "../cluster.ts"
-import { atLeaders, refusalOf, unavailable } from "../leaders.ts"
+import { atLeaders, unavailable, checkErrorCode } from "../leaders.ts"
 import { clientLimits } from "../limits.ts"
 import { type PartitionOffset } from "../admin/list-offsets.ts"
 import { byTopic, FETCH_BY_NAME, readValidBatches } from "./reader-loops.ts"
@@ -50,12 +50,8 @@ export const fetchOnce = (
       const isolationLevel = isReadCommitted ? 1 : 0
       const minBytes = waitMs > 0 ? 1 : 0
       const body = { maxWaitMs: waitMs, minBytes, isolationLevel, maxBytes, topics, forgottenTopicsData: [] }
-      const { responses } = yield* cluster.request(leader, {
-        api: Fetch,
-        versionMax: FETCH_BY_NAME,
-        body,
-        items: some.length
-      })
+      const request = { api: Fetch, versionMax: FETCH_BY_NAME, body, items: some.length }
+      const { responses } = yield* cluster.request(leader, request)
       const byPlace = new Map(
         responses.flatMap(({ topic, partitions }) =>
           partitions.map((each) => [`${topic}/${each.partitionIndex}`, each])
@@ -70,8 +66,7 @@ export const fetchOnce = (
         if (response === undefined) return yield* unavailable(operation, "the response does not contain the partition")
         const { errorCode, records, lastStableOffset, highWatermark } = response
         const isOutOfRange = errorCode === errorCodes.OFFSET_OUT_OF_RANGE
-        const refusal = isOutOfRange ? undefined : refusalOf(errorCode, operation)
-        if (refusal !== undefined) return yield* refusal
+        if (!isOutOfRange) yield* checkErrorCode(errorCode, operation)
         const { batches, nextOffset, problem } = yield* readValidBatches(records ?? Buffer.alloc(0), start.offset)
         if (problem !== undefined) {
           return yield* new ClusterError({ reason: "InvalidBatch", outcome: "definite", operation, cause: problem })

@@ -11,7 +11,7 @@ import { errorCodes, isRetriable } from "#core/protocol/error-codes.ts"
 import { type RequestInput, type ResponseOf } from "#core/protocol/schema.ts"
 import { type BrokerRequest, type ClusterError, type View } from "../cluster.ts"
 import { type SessionRequest } from "./fetch-session.ts"
-import { toClusterError, noLeader, refusalOf, retryPause, unavailable } from "../leaders.ts"
+import { toClusterError, noLeader, refusalOf, retryPause, unavailable, checkErrorCode } from "../leaders.ts"
 import { clientLimits } from "../limits.ts"
 import { type Broker, type ReadPartition, type ReaderState } from "./reader-state.ts"
 import { runRecordJob } from "#core/runtime/record-jobs.ts"
@@ -96,7 +96,8 @@ export const readFrom = Effect.fnUntraced(function* (state: ReaderState, broker:
     broker.session.lost()
     state.interrupt(broker)
     broker.partitionBytes = Math.max(Math.floor(broker.partitionBytes / 4), clientLimits.consumerPartitionBytesMin)
-    state.onRetry(result.failure)
+    const { failure } = result
+    state.onRetry(failure._tag === "ClientError" ? toClusterError("Fetch", failure) : failure)
     const found = yield* Effect.result(cluster.viewAfter(viewNumber))
     if (found._tag === "Success") state.place(found.success)
     yield* Effect.sleep(retryPause(failures))
@@ -104,30 +105,20 @@ export const readFrom = Effect.fnUntraced(function* (state: ReaderState, broker:
 })
 
 /** Sends one fetch request. Returns the number of record bytes received. */
-const fetchOnce = Effect.fnUntraced(function* (
-  state: ReaderState,
-  broker: Broker,
-  maxBytes: number
-): Effect.fn.Return<number, ClusterError> {
+const fetchOnce = Effect.fnUntraced(function* (state: ReaderState, broker: Broker, maxBytes: number) {
   const { cluster } = state.options
-  const operation = "Fetch"
   const requested = broker.session.next()
   const partitionMaxBytes = Math.min(broker.partitionBytes, maxBytes)
   const request = buildFetchRequest(requested, { maxWaitMs: waitMsOf(broker), maxBytes, partitionMaxBytes })
-  const response = yield* Effect.mapError(cluster.request(broker.address, request), (error) =>
-    toClusterError(operation, error)
-  )
+  const response = yield* cluster.request(broker.address, request)
   if (broker.session.onResponse(response) === "renewed") return 0
-  const refusal = refusalOf(response.errorCode, operation)
-  if (refusal !== undefined) return yield* refusal
+  yield* checkErrorCode(response.errorCode, "Fetch")
   // Kafka 2.8 and 3.0 have topic ids, but fetch by name. A response that identifies topics by id has no names.
   const unchecked = response.responses.filter(({ topic, partitions }) =>
     partitions.some(({ partitionIndex }) => hasTopicId(broker.session.requestedPartition(`${topic}/${partitionIndex}`)))
   )
   const names = new Set(unchecked.map(({ topic }) => topic))
-  const ids = yield* Effect.mapError(readTopicIds(cluster, broker.address, names), (error) =>
-    toClusterError(operation, error)
-  )
+  const ids = yield* readTopicIds(cluster, broker.address, names)
   const converted = yield* convertMessages(broker, response.responses)
   // A throttled response omits partitions even if they have changed, so it does not confirm that their offsets are
   // current.
@@ -140,12 +131,8 @@ const fetchOnce = Effect.fnUntraced(function* (
       if (found === undefined) continue
       bytes += fetched.records?.length ?? 0
       const isConfirmed = topic === "" || !hasTopicId(found) || ids.get(topic) === found.topicId
-      take(
-        state,
-        found,
-        isConfirmed ? fetched : { ...fetched, errorCode: errorCodes.UNKNOWN_TOPIC_ID },
-        converted.get(fetched)
-      )
+      const checked = isConfirmed ? fetched : { ...fetched, errorCode: errorCodes.UNKNOWN_TOPIC_ID }
+      take(state, found, checked, converted.get(fetched))
     }
   }
   return bytes
@@ -205,13 +192,8 @@ const buildFetchRequest = (
     }),
     forgottenTopicsData: byTopic(forgotten, ({ partition }) => partition)
   })
-  return {
-    api: Fetch,
-    versionMax: hasTopicIds ? FETCH_BY_ID : FETCH_BY_NAME,
-    body,
-    isHeld: true,
-    items: partitions.length
-  }
+  const versionMax = hasTopicIds ? FETCH_BY_ID : FETCH_BY_NAME
+  return { api: Fetch, versionMax, body, isHeld: true, items: partitions.length }
 }
 
 /**

@@ -21,54 +21,67 @@ import { FetchSession, type SessionPartition } from "./fetch-session.ts"
 import { leaderIn, retryPause } from "../leaders.ts"
 import { clientLimits } from "../limits.ts"
 
-export interface ReadPartition extends SessionPartition {
-  topicId: Uuid
-  offset: number
+export class ReadPartition implements SessionPartition {
+  readonly key: string
+  readonly topic: string
+  readonly partition: number
+  topicId = UUID_ZERO
+  offset = 0
   /** The leader epoch of the last batch, or -1 if it is unknown. */
-  leaderEpoch: number
+  leaderEpoch = -1
   /**
    * Whether the partition is being read. It is false if the partition was stopped, or has a problem that the caller
    * must resolve.
    */
-  isRead: boolean
+  isRead = false
   /** Undefined while the partition is unassigned. */
   broker: Broker | undefined
   ends: PartitionEnds | undefined
   /** The number of consecutive failures since the last successful read. */
-  failures: number
+  failures = 0
   /** The partition is not assigned to a broker before this time, and only based on a `View` newer than `viewNumber`. */
-  placeAtMs: number
-  viewNumber: number
+  placeAtMs = 0
+  viewNumber = 0
   /** The fetched batches that have not been delivered yet. */
-  pieces: Array<Fetched>
+  pieces: Array<Fetched> = []
   problem: PartitionProblem | undefined
   /** The last problem that was reported. */
   reportedReason: PartitionProblem["reason"] | undefined
   /** The size of `pieces` plus the batches that the receiver is processing now. */
-  heldBytes: number
-  isTaking: boolean
+  heldBytes = 0
+  isTaking = false
   /** Whether the next batches that arrive are marked `isAfterInterruption`. */
-  isInterrupted: boolean
+  isInterrupted = true
   /** The monotonic time since which the partition is not fetched because `heldBytes` is at its limit. */
   fullSinceMs: number | undefined
+
+  constructor(key: string, topic: string, partition: number) {
+    this.key = key
+    this.topic = topic
+    this.partition = partition
+  }
 }
 
-export interface Broker {
+export class Broker {
   readonly address: Address
-  readonly partitions: Set<ReadPartition>
+  readonly partitions = new Set<ReadPartition>()
   /** The partitions that may currently be fetched. */
-  readonly session: FetchSession<ReadPartition>
+  readonly session = new FetchSession<ReadPartition>()
   /** A latch that opens when the set of partitions to fetch changes. */
-  readonly changed: Latch.Latch
+  readonly changed = Latch.makeUnsafe()
   /**
    * The `maxWaitMs` of the next fetch while one of the broker's partitions is paused because the `onFetched` callback
    * is slow.
    */
-  waitMs: number
+  waitMs: number = clientLimits.readerWaitMsMin
   /** The number of bytes to request for each partition. */
-  partitionBytes: number
+  partitionBytes: number = clientLimits.consumerPartitionBytesMax
   /** The monotonic time of the broker's last fetch response that was not throttled. */
   respondedAtMs: number | undefined
+
+  constructor(address: Address) {
+    this.address = address
+  }
 }
 
 interface StateOptions extends ReaderOptions {
@@ -102,7 +115,7 @@ export class ReaderState {
     const key = `${topic}/${partition}`
     let found = this.partitions.get(key)
     if (found === undefined) {
-      found = newPartition(key, topic, partition)
+      found = new ReadPartition(key, topic, partition)
       this.partitions.set(key, found)
       const siblings = this.#partitionsOf.get(topic) ?? 0
       if (siblings === 0) this.options.cluster.follow([topic])
@@ -264,11 +277,8 @@ export class ReaderState {
     if (found.broker !== undefined && addressText(found.broker.address) === key && found.topicId === topicId) return
     this.#leave(found)
     found.topicId = topicId
-    this.unassigned.delete(found)
-    let broker = this.#brokers.get(key)
-    const isNew = broker === undefined
-    broker ??= newBroker(leader)
-    this.#brokers.set(key, broker)
+    const isNew = !this.#brokers.has(key)
+    const broker = this.#brokers.getOrInsertComputed(key, () => new Broker(leader))
     found.broker = broker
     broker.partitions.add(found)
     this.#fetchOrWait(found)
@@ -359,38 +369,6 @@ export class ReaderState {
     if (!found.isRead && found.reportedReason === undefined) this.#forget(found)
   })
 }
-
-const newPartition = (key: string, topic: string, partition: number): ReadPartition => ({
-  key,
-  topic,
-  topicId: UUID_ZERO,
-  partition,
-  offset: 0,
-  leaderEpoch: -1,
-  isRead: false,
-  broker: undefined,
-  ends: undefined,
-  failures: 0,
-  placeAtMs: 0,
-  viewNumber: 0,
-  pieces: [],
-  problem: undefined,
-  reportedReason: undefined,
-  heldBytes: 0,
-  isTaking: false,
-  isInterrupted: true,
-  fullSinceMs: undefined
-})
-
-const newBroker = (address: Address): Broker => ({
-  address,
-  partitions: new Set(),
-  session: new FetchSession(),
-  changed: Latch.makeUnsafe(),
-  waitMs: clientLimits.readerWaitMsMin,
-  partitionBytes: clientLimits.consumerPartitionBytesMax,
-  respondedAtMs: undefined
-})
 
 const bytesOf = (pieces: ReadonlyArray<Fetched>): number => pieces.reduce((sum, { batches }) => sum + batches.length, 0)
 
