@@ -77,7 +77,7 @@ export const makeConnectionSet = Effect.fnUntraced(function* (
   const clock = yield* Clock.Clock
   const nowMs = (): number => monotonicMsOf(clock)
   const turns = new NewcomerTurns(nowMs, report)
-  const closedLog = new LogLimiter({ pauseMs: serverLimits.closedLogMs, keysMax: serverLimits.refusedClientsMax })
+  const logClosed = closedConnectionLog(listener, nowMs)
   const serve: Serve = (transport, policy, { hasWaited, principal }) => {
     const order = counters.connectionsAccepted++
     const context: ConnectionContext = {
@@ -101,10 +101,7 @@ export const makeConnectionSet = Effect.fnUntraced(function* (
         if (manner === "orderly") return
         counters.connectionsFailed++
         if (manner === "refused") return
-        // Any client that reaches the port can cause a fault, so warnings are rate-limited per host.
-        const { peer } = connection.info
-        const admitted = closedLog.admit(hostOfPeer(peer), nowMs())
-        report(logEvent("connection.closed", { peer, listener, reason, ...admitted }, admitted ? "Warn" : "Debug"))
+        report(logClosed(connection.info.peer, reason))
       }
     }
     const connection = new Connection(transport, listener, context)
@@ -137,6 +134,19 @@ export const makeConnectionSet = Effect.fnUntraced(function* (
   const countUnused = (): number => countIdle(open, nowMs() - serverLimits.unusedConnectionMs)
   return { accept, count, countUnused, endQuiet, redirectClients: redirectClients(open, listener) }
 })
+
+/**
+ * Logs connections that were closed because of a fault. Any client that reaches the port can cause a fault, so warnings
+ * are rate-limited per host. Events above the limit are logged at debug level.
+ */
+const closedConnectionLog = (listener: string, nowMs: () => number) => {
+  const limiter = new LogLimiter({ pauseMs: serverLimits.closedLogMs, keysMax: serverLimits.refusedClientsMax })
+  return (peer: string, reason: string): Effect.Effect<void> => {
+    const admitted = limiter.admit(hostOfPeer(peer), nowMs())
+    const level = admitted === undefined ? "Debug" : "Warn"
+    return logEvent("connection.closed", { peer, listener, reason, ...admitted }, level)
+  }
+}
 
 type Serve = (
   transport: AcceptedTransport,

@@ -54,17 +54,10 @@ import { needsReview, reviewRetry } from "#core/produce/retries/retry-review.ts"
 import { enterTransactional, type Screen } from "#core/produce/retries/implied-acks.ts"
 import { delayWhileHeldBack } from "../topics/snapshot-holds.ts"
 
-export const produce = defineHandler(
-  Produce,
-  PER_RESOURCE,
-  (services) => (request, context, access) =>
-    Effect.catch(
-      isUnacknowledged(request)
-        ? writeUnacknowledged(services, request, context, access)
-        : write(services, request, context, access),
-      hangUp
-    )
-)
+export const produce = defineHandler(Produce, PER_RESOURCE, (services) => (request, context, access) => {
+  const serve = isUnacknowledged(request) ? writeUnacknowledged : write
+  return Effect.catch(serve(services, request, context, access), hangUp)
+})
 
 type Request = RequestOf<typeof Produce>
 type Failure = { readonly message: string }

@@ -38,7 +38,7 @@ import { hasEnough, planFetch, type WantedPartition, wantedOf } from "#core/fetc
 import { type FetchRead, readPlan } from "#core/fetch/fetch-read.ts"
 import { type FetchedPartition, type FetchSession, SESSION_NONE, waitForBytes } from "#core/fetch/fetch-sessions.ts"
 import { type AgentServices, defineHandler, PER_RESOURCE } from "../handler.ts"
-import { type Reply, type RequestContext } from "#core/server/reply.ts"
+import { type RequestContext } from "#core/server/reply.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import { ERROR_UNCONFIRMED } from "#core/log/kafka-error.ts"
 import { type Certainty, checkLeaderEpoch, findPartition, findTopic, confirmState } from "#core/server/topic-lookup.ts"
@@ -182,10 +182,8 @@ const buildPartitionResponse = (
     const isMissing = errorCode === errorCodes.UNKNOWN_TOPIC_OR_PARTITION || errorCode === errorCodes.UNKNOWN_TOPIC_ID
     const isDenied = errorCode === errorCodes.TOPIC_AUTHORIZATION_FAILED && !isInternal(each)
     // Kafka returns an empty `abortedTransactions` list instead of null in exactly these cases.
-    return {
-      ...refused(partitionIndex, errorCode),
-      abortedTransactions: isDenied || (isMissing && !hasWaited) ? [] : null
-    }
+    const abortedTransactions = isDenied || (isMissing && !hasWaited) ? [] : null
+    return { ...refused(partitionIndex, errorCode), abortedTransactions }
   }
   const { state } = each.wanted
   // The topic was deleted while the request waited. Kafka returns this code even for requests by id.
@@ -320,18 +318,15 @@ const serveFetch = Effect.fnUntraced(function* (fetching: Fetching) {
   for (const { requested } of resolved) authorizeTopic(services.log.state, fetching.access, "Read", requested.topic)
   if (resolved.some(isInternal)) yield* services.refusals.internalTopicReader(context)
   const startedMs = monotonicMsOf(services.clock)
-  const wanted = resolved.filter((each) => isWanted(each) && each.reader === NO_REPLICA)
+  const wanted = resolved
+    .filter((each) => isWanted(each) && each.reader === NO_REPLICA)
+    .map((each) => each.wanted as WantedPartition)
   const takeShare = () => {
     const share = services.responseBudget.take(bytesMax)
     context.hold(() => share.shrinkTo(0))
     return share
   }
-  const planning = planFetch(
-    services.pages,
-    wanted.map((each) => each.wanted as WantedPartition),
-    takeShare,
-    services.runs.fetchSpanBytes()
-  )
+  const planning = planFetch(services.pages, wanted, takeShare, services.runs.fetchSpanBytes())
   const planned = Effect.isEffect(planning) ? yield* planning : planning
   const batches = yield* readPlan(services, planned, context.hold)
   planned.share.shrinkTo(batches.bytes + planned.pinnedBytes)
@@ -367,33 +362,26 @@ const replicaRefusal = ({ topics }: Request, access: Access): Response => {
   return { ...failure(errorCodes.NONE), responses }
 }
 
-export const fetch = defineHandler(
-  Fetch,
-  PER_RESOURCE,
-  (services) =>
-    (request, context, access): Effect.Effect<Reply<Response>> => {
-      const replicaId = context.apiVersion >= 15 ? request.replicaState.replicaId : request.replicaId
-      if (replicaId >= 0) return Effect.succeed(replicaRefusal(request, access))
-      const session = services.fetchSessions.open(request, context)
-      if (typeof session === "number") return Effect.succeed(failure(session))
-      context.history.keepsOrderInMove ??= true
-      session.isCommittedOnly = request.isolationLevel === READ_COMMITTED
-      const serving = serveFetch({
-        services,
-        request,
-        context,
-        access,
-        session,
-        epoch: session.epoch,
-        followsPinned: admitFollowingTopics(services, context, () => request.topics.map(({ topic }) => topic)),
-        hasWaited: false
-      })
-      // A session that is not cached must remove its watches, even if the client has disconnected.
-      return Effect.ensuring(
-        serving,
-        Effect.sync(() => {
-          if (session.id === SESSION_NONE) session.close(services.fetchSessions.watches)
-        })
-      )
-    }
-)
+export const fetch = defineHandler(Fetch, PER_RESOURCE, (services) => (request, context, access) => {
+  const replicaId = context.apiVersion >= 15 ? request.replicaState.replicaId : request.replicaId
+  if (replicaId >= 0) return Effect.succeed(replicaRefusal(request, access))
+  const session = services.fetchSessions.open(request, context)
+  if (typeof session === "number") return Effect.succeed(failure(session))
+  context.history.keepsOrderInMove ??= true
+  session.isCommittedOnly = request.isolationLevel === READ_COMMITTED
+  const serving = serveFetch({
+    services,
+    request,
+    context,
+    access,
+    session,
+    epoch: session.epoch,
+    followsPinned: admitFollowingTopics(services, context, () => request.topics.map(({ topic }) => topic)),
+    hasWaited: false
+  })
+  // A session that is not cached must remove its watches, even if the client has disconnected.
+  const closeUncached = Effect.sync(() => {
+    if (session.id === SESSION_NONE) session.close(services.fetchSessions.watches)
+  })
+  return Effect.ensuring(serving, closeUncached)
+})

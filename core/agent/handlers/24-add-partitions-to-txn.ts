@@ -87,7 +87,7 @@ const addOrVerify = Effect.fnUntraced(function* (
   transaction: Transaction
 ) {
   const { log, buffer, refusals } = services
-  const { transactionalId, producerId, producerEpoch, verifyOnly, topics } = transaction
+  const { verifyOnly, topics, ...producer } = transaction
   const references = topics.map(({ name, partitions }) => ({ ...referenceTo(name), partitions }))
   // A topic that looks like a mirror topic may already have been promoted.
   const certainty = yield* verifyOnly || topics.some(({ name }) => isMirrored(log.state.topicByName(name)))
@@ -100,7 +100,8 @@ const addOrVerify = Effect.fnUntraced(function* (
     denied.has(name) ? errorCodes.TOPIC_AUTHORIZATION_FAILED : partitionProblem(services, name, partition, certainty)
   if (topics.some(({ name, partitions }) => partitions.some((partition) => problemOf(name, partition) !== undefined))) {
     const forwarded = topics.find(({ name }) => !denied.has(name) && buffer.isForwarded(log.state.topicByName(name)))
-    if (forwarded !== undefined) yield* refusals.transactionOnForwardedTopic(context, transactionalId, forwarded.name)
+    if (forwarded !== undefined)
+      yield* refusals.transactionOnForwardedTopic(context, producer.transactionalId, forwarded.name)
     return resultsOf(transaction, (name, partition) => problemOf(name, partition) ?? errorCodes.OPERATION_NOT_ATTEMPTED)
   }
   const placeOf = (name: string, partition: number): TopicPartition => ({
@@ -119,9 +120,7 @@ const addOrVerify = Effect.fnUntraced(function* (
   )
   const { errorCode } = yield* submitTransactionCommand(services, context, {
     kind: "extend-transaction",
-    transactionalId,
-    producerId,
-    producerEpoch,
+    ...producer,
     seenSeq: context.seenSeq,
     partitions,
     groupIds: []
@@ -130,12 +129,7 @@ const addOrVerify = Effect.fnUntraced(function* (
 })
 
 /** Returns the error for a partition that no transaction may include, or undefined if there is none. */
-const partitionProblem = (
-  { log }: AgentServices,
-  name: string,
-  partition: number,
-  certainty: Certainty
-): number | undefined => {
+const partitionProblem = ({ log }: AgentServices, name: string, partition: number, certainty: Certainty) => {
   const found = findPartitionByName(log.state, name, partition, certainty)
   // Clients retry only the errors of a coordinator in this API.
   if (typeof found === "number") return found === ERROR_UNCONFIRMED ? errorCodes.COORDINATOR_NOT_AVAILABLE : found
@@ -145,12 +139,7 @@ const partitionProblem = (
   return errorCode === errorCodes.POLICY_VIOLATION ? errorCode : errorCodes.COORDINATOR_LOAD_IN_PROGRESS
 }
 
-const verify = (
-  { log }: AgentServices,
-  transaction: Transaction,
-  place: TopicPartition,
-  certainty: Certainty
-): number => {
+const verify = ({ log }: AgentServices, transaction: Transaction, place: TopicPartition, certainty: Certainty) => {
   if (transactionalIdProblem(transaction.transactionalId) !== undefined) return errorCodes.INVALID_REQUEST
   if (certainty === "unconfirmed") return errorCodes.COORDINATOR_NOT_AVAILABLE
   const producer = currentProducer(log.state.transactions, transaction)

@@ -16,19 +16,17 @@ import { onTransactionalId, submitTransactionCommand } from "../transactions/tra
 const bodyOf = (errorCode: number) => ({ errorCode })
 
 export const addOffsetsToTxn = defineHandler(AddOffsetsToTxn, onTransactionalId(bodyOf), (services) =>
-  Effect.fnUntraced(function* ({ transactionalId, producerId, producerEpoch, groupId }, context, access) {
+  Effect.fnUntraced(function* ({ groupId, ...producer }, context, access) {
     yield* confirmIfDenied(services.log, access, "Read", [groupResource(groupId)])
     if (!access.authorize("Read", groupResource(groupId))) return bodyOf(errorCodes.GROUP_AUTHORIZATION_FAILED)
     const { errorCode } = yield* submitTransactionCommand(services, context, {
       kind: "extend-transaction",
-      transactionalId,
-      producerId,
-      producerEpoch,
+      ...producer,
       seenSeq: context.seenSeq,
       partitions: [],
       groupIds: [groupId]
     })
-    if (errorCode === errorCodes.NONE) expectOffsets(services.log.state, context, transactionalId, groupId)
+    if (errorCode === errorCodes.NONE) expectOffsets(services.log.state, context, producer.transactionalId, groupId)
     return bodyOf(errorCode)
   })
 )

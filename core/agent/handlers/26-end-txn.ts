@@ -10,18 +10,13 @@ import { failedReply, onTransactionalId, submitTransactionCommand } from "../tra
 
 const PROTOCOL_2_VERSION = 5
 
-export const endTxn = defineHandler(
-  EndTxn,
-  onTransactionalId(failedReply),
-  (services) =>
-    ({ transactionalId, producerId, producerEpoch, committed }, context) =>
-      submitTransactionCommand(services, context, {
-        kind: "end-transaction",
-        transactionalId,
-        producerId,
-        producerEpoch,
-        seenSeq: context.seenSeq,
-        outcome: committed ? "committed" : "aborted",
-        bumpsEpoch: context.apiVersion >= PROTOCOL_2_VERSION
-      })
-)
+export const endTxn = defineHandler(EndTxn, onTransactionalId(failedReply), (services) => (request, context) => {
+  const { committed, ...producer } = request
+  return submitTransactionCommand(services, context, {
+    kind: "end-transaction",
+    ...producer,
+    seenSeq: context.seenSeq,
+    outcome: committed ? "committed" : "aborted",
+    bumpsEpoch: context.apiVersion >= PROTOCOL_2_VERSION
+  })
+})

@@ -103,14 +103,8 @@ const stage = Effect.fnUntraced(function* (
   }
   const partitions = [...offsets.values()]
   const claim = { groupId, version: apiVersion, memberId, instanceId: groupInstanceId, generationId, partitions }
-  const transaction = {
-    transactionalId,
-    producerId,
-    producerEpoch,
-    seenSeq,
-    origin,
-    addsGroup: apiVersion >= PROTOCOL_2_VERSION
-  }
+  const addsGroup = apiVersion >= PROTOCOL_2_VERSION
+  const transaction = { transactionalId, producerId, producerEpoch, seenSeq, origin, addsGroup }
   const codes = yield* stageOffsets(coordinator, claim, transaction, partitions)
   const codeOf = new Map(Array.from(offsets.keys(), (found, index) => [found, codes[index]!]))
   return bodyOf(request.topics, (partition) => {

@@ -24,10 +24,8 @@ const elect = (state: LogState, name: string, partitionId: number, certainty: Ce
     return refusal(errorCodes.ELECTION_NOT_NEEDED, "Leader election not needed for topic partition.")
   }
   if (certainty === "unconfirmed") return UNCONFIRMED
-  return refusal(
-    errorCodes.UNKNOWN_TOPIC_OR_PARTITION,
-    topic === undefined ? `No such topic as ${name}` : `No such partition as ${name}-${partitionId}`
-  )
+  const what = topic === undefined ? `topic as ${name}` : `partition as ${name}-${partitionId}`
+  return refusal(errorCodes.UNKNOWN_TOPIC_OR_PARTITION, `No such ${what}`)
 }
 
 const resultsOf = ({ topicPartitions }: Request, outcomeOf: (topic: string, partitionId: number) => Outcome) =>

@@ -30,12 +30,8 @@ const checkReassignment = (
   const topic = state.topicByName(name)
   if (topic?.partitions[partitionIndex] === undefined) {
     if (certainty === "unconfirmed") return UNCONFIRMED
-    return refusal(
-      errorCodes.UNKNOWN_TOPIC_OR_PARTITION,
-      topic === undefined
-        ? `Unable to find a topic named ${name}.`
-        : `Unable to find partition ${name}:${partitionIndex}.`
-    )
+    const what = topic === undefined ? `a topic named ${name}` : `partition ${name}:${partitionIndex}`
+    return refusal(errorCodes.UNKNOWN_TOPIC_OR_PARTITION, `Unable to find ${what}.`)
   }
   if (replicas === null) {
     return { errorCode: errorCodes.NO_REASSIGNMENT_IN_PROGRESS, errorMessage: null }

@@ -29,14 +29,10 @@ export const describeUserScramCredentials = defineHandler(DescribeUserScramCrede
 /** Kafka's message is empty here, not null. */
 const NO_ERROR = { errorCode: errorCodes.NONE, errorMessage: "" }
 
-const duplicates = (user: string) => ({
-  user,
-  ...refusal(
-    errorCodes.DUPLICATE_RESOURCE,
-    `Cannot describe SCRAM credentials for the same user twice in a single request: ${user}`
-  ),
-  credentialInfos: []
-})
+const duplicates = (user: string) => {
+  const text = `Cannot describe SCRAM credentials for the same user twice in a single request: ${user}`
+  return { user, ...refusal(errorCodes.DUPLICATE_RESOURCE, text), credentialInfos: [] }
+}
 
 const describe = (rows: ReadonlyMap<string, string>, user: string) => {
   const credentialInfos = SCRAM_MECHANISMS.flatMap((mechanism) => {

@@ -24,11 +24,7 @@ type Request = RequestOf<typeof DescribeTopicPartitions>
 type Response = ResponseInput<typeof DescribeTopicPartitions>
 type TopicResponse = Response["topics"][number]
 
-const described = (
-  routes: Routes,
-  topic: TopicState,
-  { first, end }: Record<"first" | "end", number>
-): TopicResponse => {
+const described = (routes: Routes, topic: TopicState, first: number, end: number): TopicResponse => {
   const partitions = topic.partitions.slice(first, end).map(({ partition }) => ({
     ...describePartition(routes, topic.topicId, partition),
     // As in Kafka, this API reports a missing leader only by its id.
@@ -73,7 +69,7 @@ const buildPage = (
     }
     const first = topicName === request.cursor?.topicName ? request.cursor.partitionIndex : 0
     const end = Math.min(topic.partitions.length, first + left)
-    topics.push(described(routes, topic, { first, end }))
+    topics.push(described(routes, topic, first, end))
     if (end < topic.partitions.length) {
       return { topics, nextCursor: { topicName, partitionIndex: end } }
     }

@@ -90,12 +90,9 @@ class Counted implements CountedRequest {
   complete(responseBytes: number): number {
     const { api, requestBytes, client } = this.#request
     const nowMs = this.#nowMs()
-    const ofBytes =
-      api.key === Produce.key
-        ? this.#quotas.use("produce", client, requestBytes, nowMs)
-        : FETCH_APIS.has(api.key)
-          ? this.#quotas.use("fetch", client, responseBytes, nowMs)
-          : 0
+    let ofBytes = 0
+    if (api.key === Produce.key) ofBytes = this.#quotas.use("produce", client, requestBytes, nowMs)
+    else if (FETCH_APIS.has(api.key)) ofBytes = this.#quotas.use("fetch", client, responseBytes, nowMs)
     if (this.#startedMs === undefined) return ofBytes
     this.#workedMs ??= nowMs - this.#startedMs
     return Math.max(ofBytes, this.#quotas.use("request", client, this.#workedMs + this.#threadMs, nowMs))
@@ -145,8 +142,8 @@ interface Client {
  */
 export class ClientQuotas {
   throttledUntilMs = Number.NEGATIVE_INFINITY
+  isEmpty = true
   #tables: Readonly<Record<QuotaKind, QuotaTable>> = buildTables([])
-  #isEmpty = true
   /** The cached quota lookups, by user and client id. */
   readonly #found = new BoundedMap<string, Found>(agentLimits.quotaClientsMax)
   readonly #allowances = new BoundedMap<string, TokenBucket>(agentLimits.quotaClientsMax)
@@ -157,8 +154,8 @@ export class ClientQuotas {
   replace(quotas: Iterable<QuotaConfigs>): void {
     this.#tables = buildTables(quotas)
     this.#found.clear()
-    this.#isEmpty = KINDS.every((kind) => this.#tables[kind].isEmpty)
-    if (this.#isEmpty) {
+    this.isEmpty = KINDS.every((kind) => this.#tables[kind].isEmpty)
+    if (this.isEmpty) {
       this.#allowances.clear()
       this.#newest = ""
     }
@@ -171,10 +168,6 @@ export class ClientQuotas {
   /** Whether any quota limits processing time. */
   get countsTime(): boolean {
     return !this.#tables.request.isEmpty
-  }
-
-  get isEmpty(): boolean {
-    return this.#isEmpty
   }
 
   /** Records a client's usage, and returns its throttle time in milliseconds. */

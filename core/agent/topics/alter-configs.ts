@@ -135,14 +135,9 @@ export const auditConfigs = Effect.fnUntraced(function* (
   before: ConfigMap,
   after: ConfigMap
 ): Effect.fn.Return<void> {
-  const set = [...after].filter(([name, value]) => before.get(name) !== value)
+  const set = Object.fromEntries([...after].filter(([name, value]) => before.get(name) !== value))
   const removed = [...before.keys()].filter((name) => !after.has(name))
-  yield* auditChange("audit.alter_configs", actor, {
-    resourceType,
-    resourceName,
-    set: Object.fromEntries(set),
-    removed
-  })
+  yield* auditChange("audit.alter_configs", actor, { resourceType, resourceName, set, removed })
   if (resourceType === "topic" && lowersDurability(before, after)) {
     const [from, to] = [before, after].map((configs) => placementText(placementOf(configs)))
     yield* auditChange("audit.lower_durability", actor, { topic: resourceName, from, to })

@@ -14,16 +14,7 @@ import { INLINE_CONFIG, isInlineValue } from "#core/model/topic-placement.ts"
 import { type Settings } from "#core/config/settings.ts"
 import { MERIDIAN_TOPIC_CONFIGS, TOPIC_CONFIGS } from "#core/config/topic-config.ts"
 
-export interface ConfigDescription {
-  readonly name: string
-  readonly value: string | null
-  readonly readOnly: boolean
-  readonly configSource: number
-  readonly isSensitive: boolean
-  readonly synonyms: ReadonlyArray<{ readonly name: string; readonly value: string | null; readonly source: number }>
-  readonly configType: number
-  readonly documentation: string
-}
+export type ConfigDescription = Readonly<ReturnType<typeof describe>>
 
 /** Kafka's ids of config sources. */
 export const SOURCE_IDS: Readonly<Record<ConfigSource, number>> = {
@@ -112,7 +103,7 @@ const describe = (
   { name, type, doc }: { readonly name: string; readonly type: ConfigType; readonly doc: string },
   synonyms: ReadonlyArray<ConfigSynonym>,
   defaultValue: string | null
-): ConfigDescription => {
+) => {
   const value = synonyms[0]?.value ?? defaultValue
   const isSensitive = type === "password"
   const shown = value === null || isSensitive ? null : shownValue(type, value)

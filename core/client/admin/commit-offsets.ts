@@ -1,5 +1,5 @@
 /** Commits offsets for a group without being one of its members, as offset reset tools do. */
-import { Effect } from "effect"
+import { type Effect } from "effect"
 import { OffsetCommit } from "#core/protocol/api/08-offset-commit.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import { type Cluster, type ClusterError } from "../cluster.ts"

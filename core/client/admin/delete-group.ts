@@ -1,5 +1,5 @@
 /** Deletes a group without members, or its offsets in some topics. */
-import { Effect } from "effect"
+import { type Effect } from "effect"
 import { DeleteGroups } from "#core/protocol/api/42-delete-groups.ts"
 import { OffsetDelete } from "#core/protocol/api/47-offset-delete.ts"
 import { DeleteShareGroupOffsets } from "#core/protocol/api/92-delete-share-group-offsets.ts"

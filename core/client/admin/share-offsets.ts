@@ -1,5 +1,5 @@
 /** Reads and sets the start offsets of a share group. It works with brokers since Kafka 4.1. */
-import { Effect } from "effect"
+import { type Effect } from "effect"
 import { DescribeShareGroupOffsets } from "#core/protocol/api/90-describe-share-group-offsets.ts"
 import { AlterShareGroupOffsets } from "#core/protocol/api/91-alter-share-group-offsets.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
