@@ -16,7 +16,7 @@ export type ClientTrait =
    * offsets whenever it accepts a Metadata response.
    */
   | "needsRisingEpoch"
-  /** The client may be a renamed library with that trait, if it also uses `RISING_EPOCH_METADATA_VERSION`. */
+  /** The client may be a renamed library with that trait, if it also uses `RISING_EPOCH_VERSIONS`. */
   | "mayNeedRisingEpoch"
   /**
    * The consumer forgets the leader epoch when its leader leaves Metadata, so any epoch makes it validate its offsets with
@@ -176,8 +176,8 @@ const CLIENT_LIBRARIES: ReadonlyArray<ClientLibrary> = [
  */
 const RENAMED_LIBRDKAFKA = { apiVersion: 3, traits: ["mayNeedRisingEpoch", "waitsForDeadCoordinator"] } as const
 
-/** The version of Metadata that librdkafka 2.4 to 2.7 uses. */
-export const RISING_EPOCH_METADATA_VERSION = 12
+/** The request versions that librdkafka 2.4 to 2.7 uses. */
+export const RISING_EPOCH_VERSIONS = { Metadata: 12, OffsetForLeaderEpoch: 2 } as const
 
 /** Java 2.1 to 2.3 reports no name, and is the likely sender of these versions, the first with leader epochs. */
 export const OLD_JAVA_METADATA_VERSIONS: ReadonlyArray<number> = [7, 8]

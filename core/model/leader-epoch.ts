@@ -17,7 +17,7 @@
  * - No agent refuses a request because of an epoch that an agent may have reported, however old or new it is.
  * - Only the rising epoch is above 0, so all other clients accept the leaders of any Kafka cluster afterwards.
  */
-import { type Client, OLD_JAVA_METADATA_VERSIONS, RISING_EPOCH_METADATA_VERSION } from "./client-libraries.ts"
+import { type Client, OLD_JAVA_METADATA_VERSIONS, RISING_EPOCH_VERSIONS } from "./client-libraries.ts"
 
 export type EpochKind = "log" | "none" | "alternating" | "rising"
 
@@ -30,9 +30,17 @@ export const HIGH_EPOCH = 2 ** 24
 
 export const isRisingEpoch = (epoch: number): boolean => epoch > HIGH_EPOCH
 
-export const epochKindOf = ({ traits, version }: Client, metadataVersion: number, isNewCluster: boolean): EpochKind => {
-  const mayNeedRising = traits.has("mayNeedRisingEpoch") && metadataVersion === RISING_EPOCH_METADATA_VERSION
-  if (traits.has("needsRisingEpoch") || mayNeedRising) return isNewCluster ? "none" : "rising"
+/** Returns whether the client has the trait `needsRisingEpoch`, or may have it and uses that library's version of the API. */
+export const needsRisingEpoch = (
+  { traits }: Client,
+  api: keyof typeof RISING_EPOCH_VERSIONS,
+  version: number
+): boolean =>
+  traits.has("needsRisingEpoch") || (traits.has("mayNeedRisingEpoch") && version === RISING_EPOCH_VERSIONS[api])
+
+export const epochKindOf = (client: Client, metadataVersion: number, isNewCluster: boolean): EpochKind => {
+  const { traits, version } = client
+  if (needsRisingEpoch(client, "Metadata", metadataVersion)) return isNewCluster ? "none" : "rising"
   if (traits.has("deadlocksInValidation")) return "none"
   const mayBeOldJava = version === "" && OLD_JAVA_METADATA_VERSIONS.includes(metadataVersion)
   if (mayBeOldJava || traits.has("waitsForEpochOfOffset")) return "alternating"

@@ -13,7 +13,7 @@
  * can therefore continue to fetch.
  */
 import { Effect } from "effect"
-import { isRisingEpoch, LOG_EPOCH, NO_EPOCH } from "#core/model/leader-epoch.ts"
+import { isRisingEpoch, LOG_EPOCH, NO_EPOCH, needsRisingEpoch } from "#core/model/leader-epoch.ts"
 import { OffsetForLeaderEpoch } from "#core/protocol/api/23-offset-for-leader-epoch.ts"
 import { defineHandler, PER_RESOURCE } from "../handler.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
@@ -23,25 +23,21 @@ import { CLUSTER, topicResource } from "#core/security/rules/acl.ts"
 const NO_END = Number.MAX_SAFE_INTEGER
 
 export const offsetForLeaderEpoch = defineHandler(OffsetForLeaderEpoch, PER_RESOURCE, ({ log }) =>
-  Effect.fnUntraced(function* (request, { client: { traits } }, access) {
-    const mayNeedRising = traits.has("needsRisingEpoch") || traits.has("mayNeedRisingEpoch")
+  Effect.fnUntraced(function* (request, { client, apiVersion }, access) {
+    const needsRising = needsRisingEpoch(client, "OffsetForLeaderEpoch", apiVersion)
     const isRoutine = request.topics.every(({ topic, partitions }) =>
       partitions.every(
         ({ partition, currentLeaderEpoch }) =>
-          (isRisingEpoch(currentLeaderEpoch) || (mayNeedRising && currentLeaderEpoch === NO_EPOCH)) &&
+          (isRisingEpoch(currentLeaderEpoch) || (needsRising && currentLeaderEpoch === NO_EPOCH)) &&
           log.state.topicByName(topic)?.partitions[partition] !== undefined
       )
     )
     const certainty = isRoutine ? "confirmed" : yield* confirmState(log)
     const mayReplicate = access.holds("ClusterAction", CLUSTER)
     const response = (topicName: string, requested: (typeof request.topics)[number]["partitions"][number]) => {
-      const found = findPartitionByName(log.state, topicName, requested.partition, certainty)
-      const refused = (errorCode: number) => ({
-        errorCode,
-        partition: requested.partition,
-        leaderEpoch: -1,
-        endOffset: -1
-      })
+      const { partition } = requested
+      const found = findPartitionByName(log.state, topicName, partition, certainty)
+      const refused = (errorCode: number) => ({ errorCode, partition, leaderEpoch: -1, endOffset: -1 })
       if (!mayReplicate && !access.authorize("Describe", topicResource(topicName))) {
         return refused(errorCodes.TOPIC_AUTHORIZATION_FAILED)
       }
@@ -49,12 +45,8 @@ export const offsetForLeaderEpoch = defineHandler(OffsetForLeaderEpoch, PER_RESO
       const epochError = checkLeaderEpoch(requested.currentLeaderEpoch)
       if (epochError !== errorCodes.NONE) return refused(epochError)
       if (requested.leaderEpoch < LOG_EPOCH) return refused(errorCodes.NONE)
-      return {
-        errorCode: errorCodes.NONE,
-        partition: requested.partition,
-        leaderEpoch: LOG_EPOCH,
-        endOffset: isRoutine || certainty === "unconfirmed" ? NO_END : found.highWatermark
-      }
+      const endOffset = isRoutine || certainty === "unconfirmed" ? NO_END : found.highWatermark
+      return { errorCode: errorCodes.NONE, partition, leaderEpoch: LOG_EPOCH, endOffset }
     }
     return {
       topics: request.topics.map((topic) => ({

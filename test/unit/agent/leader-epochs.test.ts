@@ -23,9 +23,15 @@ const log = { state, barrier: Effect.void }
 
 const firstOf = ({ topics }) => topics[0].partitions[0]
 
-const validate = (currentLeaderEpoch: number, leaderEpoch: number, barrier = log.barrier, client = JAVA) => {
+const validate = (
+  currentLeaderEpoch: number,
+  leaderEpoch: number,
+  barrier = log.barrier,
+  client = JAVA,
+  apiVersion = 2
+) => {
   const topics = [{ topic: name, partitions: [{ partition: 0, currentLeaderEpoch, leaderEpoch }] }]
-  return Effect.map(offsetForLeaderEpoch.make({ log: { state, barrier } })({ topics }, { client }), firstOf)
+  return Effect.map(offsetForLeaderEpoch.make({ log: { state, barrier } })({ topics }, { client, apiVersion }), firstOf)
 }
 
 it.effect.each([0, HIGH_EPOCH, RISING])("ListOffsets accepts the epoch %i, and returns 0", (currentLeaderEpoch) =>
@@ -90,6 +96,15 @@ it.effect("librdkafka 2.6 validates its position after each Metadata response wi
     for (const epoch of [-1, RISING])
       assert.include(yield* validate(epoch, 0, Effect.die("barrier"), client), { endOffset: Number.MAX_SAFE_INTEGER })
     assert.include(yield* validate(-1, 0), { endOffset: 0 })
+  })
+)
+
+it.effect("an unknown library skips the barrier only if it uses librdkafka's version of the request", () =>
+  Effect.gen(function* () {
+    const client = clientOfSoftware("ClickHouse", "v24.8", 3)
+    assert.include(yield* validate(-1, 0, Effect.die("barrier"), client, 2), { endOffset: Number.MAX_SAFE_INTEGER })
+    for (const apiVersion of [3, 4])
+      assert.include(yield* validate(-1, 0, Effect.void, client, apiVersion), { endOffset: 0 })
   })
 )
 
