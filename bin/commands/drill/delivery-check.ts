@@ -20,26 +20,18 @@ export interface WrongRecord extends StreamName {
   readonly number: number
 }
 
-export interface ConsumerResult {
+/** Counts of wrong records. An `unknown` record was read although no producer sent it. */
+type WrongCounts = Readonly<Record<"lost" | "doubled" | "outOfOrder" | "unknown", number>>
+
+export interface ConsumerResult extends WrongCounts {
   readonly consumer: string
   readonly read: number
-  readonly lost: number
-  readonly doubled: number
-  readonly outOfOrder: number
-  /** The number of records that this consumer read although no producer sent them. */
-  readonly unknown: number
 }
 
-export interface DeliveryResult {
+/** A record counts once if it is wrong for at least one consumer. Only `unknown` is the sum over all consumers. */
+export interface DeliveryResult extends WrongCounts {
   readonly sent: number
   readonly acknowledged: number
-  /** The number of acknowledged records that at least one consumer did not read. */
-  readonly lost: number
-  /** The number of records that at least one consumer read twice. */
-  readonly doubled: number
-  readonly outOfOrder: number
-  /** The number of records that no producer sent, summed over all consumers. */
-  readonly unknown: number
   readonly consumers: ReadonlyArray<ConsumerResult>
   /** The first few lost, duplicated, reordered or unknown records. */
   readonly examples: ReadonlyArray<WrongRecord>

@@ -24,28 +24,21 @@ export const openDeployment = Effect.fnUntraced(function* (
   const { commands, config, regions } = target
   const topology = hasTopology(config) ? yield* readTopology(config) : undefined
   const watched = topology === undefined ? undefined : { topology, store: yield* openToRead(topology, "report") }
-  const done = (text: string): Effect.Effect<ReadonlyArray<string>> => Effect.succeed([text])
-  return {
-    description: topology === undefined ? "deployment" : `deployment, cluster ${topology.cluster}`,
-    regions,
-    watched,
-    cut:
-      commands === undefined
-        ? Effect.andThen(
-            promptOperator(screen, `Take region ${region} down now`),
-            done("whatever the operator took down by hand")
-          )
-        : Effect.andThen(runCommand("--cut-command", commands.cut, region), done("whatever --cut-command takes down")),
-    restore:
-      commands === undefined
-        ? promptOperator(screen, `Restore region ${region} now`)
-        : runCommand("--restore-command", commands.restore, region),
-    restoreAfterAbort:
-      commands === undefined
-        ? Effect.sync(() => screen.write(`\n>>> The drill was stopped. Restore region ${region} now.\n\n`))
-        : runCommand("--restore-command", commands.restore, region),
-    notCut: ["everything that the operator left running"]
-  }
+  const control = commands === undefined ? controlByHand(region, screen) : controlByCommands(region, commands)
+  const description = topology === undefined ? "deployment" : `deployment, cluster ${topology.cluster}`
+  return { description, regions, watched, ...control, notCut: ["everything that the operator left running"] }
+})
+
+const controlByHand = (region: string, screen: Screen) => ({
+  cut: Effect.as(promptOperator(screen, `Take region ${region} down now`), ["whatever the operator took down by hand"]),
+  restore: promptOperator(screen, `Restore region ${region} now`),
+  restoreAfterAbort: Effect.sync(() => screen.write(`\n>>> The drill was stopped. Restore region ${region} now.\n\n`))
+})
+
+const controlByCommands = (region: string, commands: Readonly<Record<"cut" | "restore", string>>) => ({
+  cut: Effect.as(runCommand("--cut-command", commands.cut, region), ["whatever --cut-command takes down"]),
+  restore: runCommand("--restore-command", commands.restore, region),
+  restoreAfterAbort: runCommand("--restore-command", commands.restore, region)
 })
 
 /**

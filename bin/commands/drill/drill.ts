@@ -7,10 +7,9 @@
  */
 import { join, resolve } from "node:path"
 import { writeFileSync } from "node:fs"
-import { Cause, Effect, Option, type Scope } from "effect"
+import { Cause, Effect, Option } from "effect"
 import * as TcpConnector from "#backends/network/tcp-connector.ts"
 import { type ClientSecurity } from "#core/client/security.ts"
-import { type Connector } from "#core/ports/connector.ts"
 import { startBackgroundTask } from "#core/runtime/background-task.ts"
 import { isBucketsOnly } from "#regions/topology/agent-regions.ts"
 import { readClusterTarget } from "../shared/cluster-target.ts"
@@ -19,9 +18,10 @@ import { type CommandFailed, failed, invalid } from "../../process/command-faile
 import { failureText } from "../shared/failure-text.ts"
 import { explainFileError, makeDirectories, shownPath } from "../../process/files.ts"
 import { openDeployment } from "./deployment.ts"
+import type { DrillFlags } from "./flags.ts"
 import { drillLimits } from "./limits.ts"
-import { connectCluster, type Load, startLoad, createQuorumTopic, topicCreator } from "./load.ts"
-import { type Target, type DrillFlags, type DrillPlan, planDrill, withoutRegions } from "./plan.ts"
+import { connectCluster, type Load, startLoad, createQuorumTopic, topicCreator, type Starting } from "./load.ts"
+import { type Target, type DrillPlan, planDrill, withoutRegions } from "./plan.ts"
 import { startPlacements } from "./placements.ts"
 import { openPlayground, startPlayground } from "./playground.ts"
 import { findObstacle, type ProcessorOptions, startProcessors } from "./processors.ts"
@@ -44,59 +44,50 @@ import { Screen } from "./screen.ts"
 import { startShareGroup } from "./share-group.ts"
 import { copiesText, startWatch, type Watch } from "./watch.ts"
 
-export const run = (flags: DrillFlags & { readonly version: string }) =>
-  quietly(
-    Effect.gen(function* () {
-      const plan = planDrill(flags, { canPrompt: process.stdin.isTTY })
-      if (typeof plan === "string") return yield* invalid(plan)
-      // The environment describes another cluster than a playground.
-      const environment = plan.target.kind === "deployment" ? process.env : {}
-      const { security } = yield* readClusterTarget(withoutRegions(flags), environment)
-      const reports = resolve(plan.reports)
-      yield* createReportDirectory(reports)
-      const screen = new Screen((yield* WantsJson) ? process.stderr : process.stdout)
-      const startedAt = new Date()
-      const { target, keep } = yield* openTarget(plan, screen, security)
-      const started = { plan, target, screen, startedAt, version: flags.version }
-      const facts = yield* Effect.onError(runPhases(plan, target, screen, security), (cause) =>
-        reportAbort(reports, started, cause)
-      )
-      const report = reportOf(started, facts)
-      const files = yield* writeReports(reports, report)
-      screen.end(`${verdictText(report)}\n${filesText(files)}`)
-      if (report.verdict === "passed") return yield* printReport(report, () => "")
-      const kept = keep?.()
-      const location = kept === undefined ? "" : `; the playground's data was kept in ${kept}`
-      return yield* printReport(report, () => "", `the drill failed: ${report.problems.join("; ")}${location}`)
-    }).pipe(Effect.provide(TcpConnector.layer))
-  )
+export const run = Effect.fnUntraced(
+  function* (flags: DrillFlags & { readonly version: string }) {
+    const plan = planDrill(flags, { canPrompt: process.stdin.isTTY })
+    if (typeof plan === "string") return yield* invalid(plan)
+    // The environment describes another cluster than a playground.
+    const environment = plan.target.kind === "deployment" ? process.env : {}
+    const { security } = yield* readClusterTarget(withoutRegions(flags), environment)
+    const reports = resolve(plan.reports)
+    // The directory is created before the drill, so that a wrong path cannot lose the result.
+    yield* Effect.try({
+      try: () => makeDirectories(reports),
+      catch: (error) => invalid(`--reports ${reports}: ${explainFileError(error)}; choose another directory`)
+    })
+    const screen = new Screen((yield* WantsJson) ? process.stderr : process.stdout)
+    const startedAt = new Date()
+    const { target, keep } = yield* openTarget(plan, screen, security)
+    const drill = { plan, target, screen, security, reports, startedAt, version: flags.version }
+    const report = yield* Effect.onError(runPhases(drill), (cause) => reportAbort(drill, cause))
+    const files = yield* writeReports(reports, report)
+    screen.end(`${verdictText(report)}\n${files}`)
+    if (report.verdict === "passed") return yield* printReport(report, () => "")
+    const kept = keep?.()
+    const location = kept === undefined ? "" : `; the playground's data was kept in ${kept}`
+    return yield* printReport(report, () => "", `the drill failed: ${report.problems.join("; ")}${location}`)
+  },
+  Effect.provide(TcpConnector.layer),
+  quietly
+)
 
 /**
  * Writes a report that explains why the drill was aborted. An invalid flag needs no report, because nothing has
  * started.
  */
-const reportAbort = Effect.fnUntraced(function* (
-  directory: string,
-  started: StartedDrill,
-  cause: Cause.Cause<CommandFailed>
-) {
-  const { screen } = started
+const reportAbort = Effect.fnUntraced(function* (drill: Drill, cause: Cause.Cause<CommandFailed>) {
   // Each client fails once more when it is stopped. Closing the screen hides those errors.
-  const end = (text: string) => Effect.sync(() => screen.end(text))
+  const end = (text: string) => Effect.sync(() => drill.screen.end(text))
   const error = Option.getOrUndefined(Cause.findErrorOption(cause))
   if (error?.exitCode === 2) return yield* end("")
   const why = Cause.hasInterruptsOnly(cause)
     ? "the drill was interrupted"
     : (error?.message ?? String(Cause.squash(cause)))
-  const report: AbortedReport = { ...recordOf(started), verdict: "broken off", problems: [why] }
-  yield* Effect.matchEffect(writeReports(directory, report), {
-    onFailure: ({ message }) => end(`${message}\n`),
-    onSuccess: (files) => end(filesText(files))
-  })
+  const report: AbortedReport = { ...recordOf(drill), verdict: "broken off", problems: [why] }
+  yield* end(yield* Effect.catch(writeReports(drill.reports, report), ({ message }) => Effect.succeed(`${message}\n`)))
 })
-
-const filesText = (files: ReadonlyArray<string>): string =>
-  files.map((file) => `  report  ${shownPath(file)}\n`).join("")
 
 /**
  * Opens the cluster under test. `keep` preserves a temporary playground's data for debugging, and returns its
@@ -114,25 +105,15 @@ const openTarget = Effect.fnUntraced(function* (plan: DrillPlan, screen: Screen,
   return { target: yield* openPlayground(dir, plan, target.how), keep }
 })
 
-type Facts = Pick<
-  DrillReport,
-  "topic" | "phases" | "delivery" | "clients" | "placements" | "transactions" | "shareGroup" | "cut"
->
-
-const runPhases = Effect.fnUntraced(function* (
-  plan: DrillPlan,
-  target: Target,
-  screen: Screen,
-  security: ClientSecurity | undefined
-): Effect.fn.Return<Facts, CommandFailed, Scope.Scope | Connector> {
-  const { region } = plan
+const runPhases = Effect.fnUntraced(function* (drill: Drill): Starting<DrillReport> {
+  const { plan, target, screen, security } = drill
+  const { region, rate: recordsPerSecond } = plan
+  const names = target.regions.map(({ name }) => name)
   const staying = target.regions.filter(({ name }) => name !== region)
-  const isKnown =
-    target.regions.some(({ name }) => name === region) || isBucketsOnly(target.watched?.topology.regions ?? [], region)
+  const isKnown = names.includes(region) || isBucketsOnly(target.watched?.topology.regions ?? [], region)
   if (staying.length === 0 || !isKnown) {
-    const names = target.regions.map(({ name }) => name).join(", ")
     return yield* invalid(
-      `--kill-region ${region}: choose a region with live agents (${names}) or a region with \`agents: false\` in the topology. At least one other region must have live agents`
+      `--kill-region ${region}: choose a region with live agents (${names.join(", ")}) or a region with \`agents: false\` in the topology. At least one other region must have live agents`
     )
   }
   const addresses = { name: "steady", bootstrap: staying.flatMap(({ bootstrap }) => bootstrap), security }
@@ -142,8 +123,6 @@ const runPhases = Effect.fnUntraced(function* (
   const createTopic = topicCreator(connect)
   const topic = yield* createQuorumTopic(createTopic, topicName)
   const output = yield* createQuorumTopic(createTopic, `${topicName}-output`)
-  const names = target.regions.map(({ name }) => name)
-  const { rate: recordsPerSecond } = plan
   const regions = target.regions.map((each) => ({ ...each, security }))
   const loadOptions = { regions, topic, recordsPerSecond, steady, screen }
   const load = yield* startLoad(loadOptions)
@@ -160,12 +139,8 @@ const runPhases = Effect.fnUntraced(function* (
     startShareGroup({ ...loadOptions, connect }),
     startPlacements({ ...loadOptions, createTopic, region })
   ])
-  const [[finishTransactions, finishShareGroup, placed]] = yield* Effect.all(
-    [startOthers, Effect.sleep(drillLimits.drillSteadyMs)],
-    {
-      concurrency: "unbounded"
-    }
-  )
+  const steadyPhase = Effect.all([startOthers, Effect.sleep(drillLimits.drillSteadyMs)], { concurrency: "unbounded" })
+  const [[finishTransactions, finishShareGroup, placed]] = yield* steadyPhase
   const { awayMs, cut } = yield* runOutage(plan, target, screen, stage)
   const backMs = screen.now()
   screen.report("drill", `region ${region} is back after ${secondsText(backMs - awayMs)}`, backMs)
@@ -179,13 +154,21 @@ const runPhases = Effect.fnUntraced(function* (
   const [result, placements] = yield* Effect.all([load.finish, placed.finish], { concurrency: "unbounded" })
   const [transactions, shareGroup] = yield* Effect.all([finishTransactions, finishShareGroup], { concurrency: 2 })
   const phases = { beginMs: load.beginMs, awayMs, backMs, healedMs: healedMs ?? null, endMs: screen.now() }
-  return { topic, phases, ...result, placements, transactions, shareGroup, cut }
+  const isRepairWatched = watch !== undefined
+  const problems = [
+    ...problemsOf(result.delivery, result.clients, { isWatched: isRepairWatched, hasHealed: healedMs !== undefined }),
+    ...transactionProblemsOf(transactions),
+    ...shareGroupProblemsOf(shareGroup),
+    ...placementProblemsOf(placements)
+  ]
+  const facts = { isRepairWatched, topic, phases, ...result, placements, transactions, shareGroup, cut }
+  return { ...recordOf(drill), verdict: problems.length === 0 ? "passed" : "failed", problems, ...facts }
 })
 
 /** Starts the processors if the cluster allows it. Returns the effect that finishes them. */
 const startTransactions = Effect.fnUntraced(function* (
   options: ProcessorOptions
-): Effect.fn.Return<Effect.Effect<TransactionsReport>, CommandFailed, Scope.Scope | Connector> {
+): Starting<Effect.Effect<TransactionsReport>> {
   const why = yield* Effect.mapError(findObstacle(options), (error) =>
     failed(`the drill could not start: its first transaction failed: ${failureText(error)}`)
   )
@@ -255,15 +238,17 @@ const progressText = (screen: Screen, stage: string, load: Load, watch: Watch | 
   return [...parts, ...waiting].filter((part) => part !== "").join(" · ")
 }
 
-interface StartedDrill {
+interface Drill {
   readonly plan: DrillPlan
   readonly target: Target
   readonly screen: Screen
+  readonly security: ClientSecurity | undefined
+  readonly reports: string
   readonly startedAt: Date
   readonly version: string
 }
 
-const recordOf = ({ plan, target, screen, startedAt, version }: StartedDrill): Omit<DrillRecord, "problems"> => ({
+const recordOf = ({ plan, target, screen, startedAt, version }: Drill): Omit<DrillRecord, "problems"> => ({
   format: 1,
   startedAt: startedAt.toISOString(),
   endedAt: new Date().toISOString(),
@@ -280,46 +265,16 @@ const recordOf = ({ plan, target, screen, startedAt, version }: StartedDrill): O
   timeline: screen.timeline
 })
 
-const reportOf = (started: StartedDrill, facts: Facts): DrillReport => {
-  const isRepairWatched = started.target.watched !== undefined
-  const healing = { isWatched: isRepairWatched, hasHealed: facts.phases.healedMs !== null }
-  const problems = [
-    ...problemsOf(facts.delivery, facts.clients, healing),
-    ...transactionProblemsOf(facts.transactions),
-    ...shareGroupProblemsOf(facts.shareGroup),
-    ...placementProblemsOf(facts.placements)
-  ]
-  return {
-    ...recordOf(started),
-    verdict: problems.length === 0 ? "passed" : "failed",
-    problems,
-    isRepairWatched,
-    ...facts
-  }
-}
-
-/** Creates the report directory. This runs before the drill, so that a wrong path cannot lose the result. */
-const createReportDirectory = (directory: string): Effect.Effect<void, CommandFailed> =>
-  Effect.try({
-    try: () => makeDirectories(directory),
-    catch: (error) => invalid(`--reports ${directory}: ${explainFileError(error)}; choose another directory`)
-  })
-
-/** Writes the dated report as JSON and as an HTML page, and returns the paths of both files. */
-const writeReports = (
-  directory: string,
-  report: DrillReport | AbortedReport
-): Effect.Effect<ReadonlyArray<string>, CommandFailed> =>
+/** Writes the report as JSON and as an HTML page, and returns the lines that name both files. */
+const writeReports = (directory: string, report: DrillReport | AbortedReport): Effect.Effect<string, CommandFailed> =>
   Effect.try({
     try: () => {
-      const name = join(directory, fileNameOf(report))
+      // A name looks like `2026-12-23T04-05-06-us-east-1`.
+      const time = report.startedAt.slice(0, 19).replaceAll(":", "-")
+      const name = join(directory, `${time}-${report.region.replace(/[^\w.-]/g, "_")}`)
       writeFileSync(`${name}.json`, jsonText(report))
       writeFileSync(`${name}.html`, report.verdict === "broken off" ? abortedPage(report) : reportPage(report))
-      return [`${name}.html`, `${name}.json`]
+      return [`${name}.html`, `${name}.json`].map((file) => `  report  ${shownPath(file)}\n`).join("")
     },
     catch: (error) => failed(`could not write the report to ${directory}: ${explainFileError(error)}`)
   })
-
-/** Returns a name such as `2026-12-23T04-05-06-us-east-1`. Unsafe characters in the region's name are replaced. */
-const fileNameOf = ({ startedAt, region }: Pick<DrillReport, "startedAt" | "region">): string =>
-  `${startedAt.slice(0, 19).replaceAll(":", "-")}-${region.replace(/[^\w.-]/g, "_")}`

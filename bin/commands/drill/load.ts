@@ -10,9 +10,10 @@ import { addressText } from "#core/client/address-book.ts"
 import { type Cluster, type ClusterError, makeCluster } from "#core/client/cluster.ts"
 import { consume, eachRecord } from "#core/client/reading/consumer.ts"
 import { leaderIn } from "#core/client/leaders.ts"
-import { makeProducer, type Producer } from "#core/client/producer.ts"
+import { makeProducer } from "#core/client/producer.ts"
 import { offsetAt, createTopic, deleteTopic } from "#core/client/admin/topics.ts"
 import { type Connector } from "#core/ports/connector.ts"
+import { type RecordCursor } from "#core/records/record-cursor.ts"
 import { INLINE_CONFIG, PLACEMENT_CONFIG } from "#core/model/topic-placement.ts"
 import { type CommandFailed, failed } from "../../process/command-failed.ts"
 import { failureText } from "../shared/failure-text.ts"
@@ -22,18 +23,6 @@ import { Pauses, lengthOf } from "./pauses.ts"
 import { type DrillRegion } from "./plan.ts"
 import { type ClientReport, type LoadResult, secondsText } from "./report.ts"
 import { type Screen } from "./screen.ts"
-
-export interface Client {
-  readonly kind: ClientReport["kind"]
-  readonly region: string
-  readonly pauses: Pauses
-  /** The error from which the client could not recover, if any. */
-  problem: string | undefined
-  /** Whether a failure has been reported since the client's last success. */
-  isFailing: boolean
-  /** The address of the agent that the client uses. It is empty before the first success. */
-  agent: string
-}
 
 export interface Load {
   readonly clients: ReadonlyArray<Client>
@@ -59,9 +48,10 @@ export interface LoadOptions {
 
 type Timeline = Pick<Screen, "now" | "report">
 
-interface Options extends LoadOptions {
-  readonly check: DeliveryCheck
-}
+export type Connect = Effect.Effect<Cluster, never, Scope.Scope | Connector>
+
+/** The return type of a function that starts clients, which run until the scope closes. */
+export type Starting<A, E = CommandFailed> = Effect.fn.Return<A, E, Scope.Scope | Connector>
 
 export const PARTITIONS = Array.from({ length: drillLimits.drillPartitions }, (_, partition) => partition)
 
@@ -69,40 +59,20 @@ export const PARTITIONS = Array.from({ length: drillLimits.drillPartitions }, (_
  * Starts the clients, and returns once each has succeeded at least once. Pauses are measured from that moment, so
  * start-up does not count as a pause. The clients run until `finish` is called or the scope closes.
  */
-export const startLoad = Effect.fnUntraced(function* (
-  given: LoadOptions
-): Effect.fn.Return<Load, CommandFailed, Scope.Scope | Connector> {
-  const { regions, steady, topic, screen } = given
+export const startLoad = Effect.fnUntraced(function* (options: LoadOptions): Starting<Load> {
+  const { regions, steady, topic, screen } = options
   const names = regions.map(({ name }) => name)
-  const { drillPartitions: partitions, drillExamplesMax: examplesMax } = drillLimits
-  const check = new DeliveryCheck({ producers: names, consumers: names, partitions, examplesMax })
-  const options: Options = { ...given, check }
-  const work = { isOver: false }
-  const consumers: Array<Reading> = []
-  const producers = new Map<Client, Fiber.Fiber<unknown>>()
-  for (const region of regions) {
-    const client = clientOf("consumer", region.name)
-    consumers.push(yield* startConsumer(options, client, yield* connectCluster(region, client)))
-  }
-  for (const region of regions) {
-    const client = clientOf("producer", region.name)
-    const cluster = yield* connectCluster(region, client)
-    const producer = makeProducer(cluster, {
-      deliveryTimeoutMs: drillLimits.drillForMsMax + drillLimits.drillHealMs,
-      onRetry: (error) => noteFailure(screen, client, `write failed: ${failureText(error)}`)
-    })
-    const writers = PARTITIONS.map((partition) => writeTo({ ...options, cluster, client, producer, work }, partition))
-    producers.set(client, yield* Effect.forkScoped(Effect.all(writers, { concurrency: "unbounded" })))
-  }
+  const check = makeCheck(names, names)
+  const consumers = yield* Effect.forEach(regions, (region) => startConsumer(options, check, region))
+  const producers = yield* Effect.forEach(regions, (region) => startProducer(options, check, region))
   const finish = Effect.gen(function* () {
-    work.isOver = true
-    yield* Effect.forEach(producers, (each) => finishProducer(screen, ...each), { concurrency: "unbounded" })
+    yield* Effect.forEach(producers, (each) => each.finish, { concurrency: "unbounded" })
     const endOf = (partition: number): Effect.Effect<number> =>
       Effect.orElseSucceed(offsetAt(steady, { topic, partition }, "latest", drillLimits.drillDrainMs), () => Infinity)
     const offsets = yield* Effect.forEach(PARTITIONS, endOf, { concurrency: "unbounded" })
-    yield* Effect.forEach(consumers, (each) => finishConsumer(screen, each, offsets), { concurrency: "unbounded" })
+    yield* Effect.forEach(consumers, (each) => each.finishAt(offsets), { concurrency: "unbounded" })
   })
-  const clients = [...producers.keys(), ...consumers.map(({ client }) => client)]
+  const clients = [...producers, ...consumers].map(({ client }) => client)
   yield* awaitFirstSuccesses(clients, screen)
   const beginMs = screen.now()
   for (const { pauses } of clients) pauses.start(beginMs)
@@ -114,24 +84,25 @@ const resultOf = (check: DeliveryCheck, clients: ReadonlyArray<Client>): LoadRes
   const delivery = check.result()
   const readBy = (region: string): number => delivery.consumers.find(({ consumer }) => consumer === region)!.read
   const recordsOf = ({ kind, region }: Client) => (kind === "producer" ? check.acknowledged(region) : readBy(region))
-  return { delivery, clients: clients.map((client) => clientReportOf(client, recordsOf(client))) }
+  return { delivery, clients: clients.map((client) => client.reportWith(recordsOf(client))) }
 }
 
-export const clientReportOf = ({ kind, region, pauses, problem }: Client, records: number): ClientReport => {
-  const report = { kind, region, records, longestPause: pauses.longest, pauses: pauses.reported }
-  return problem === undefined ? report : { ...report, problem }
+export const makeCheck = (producers: ReadonlyArray<string>, consumers: ReadonlyArray<string>): DeliveryCheck =>
+  new DeliveryCheck({ producers, consumers, partitions: PARTITIONS.length, examplesMax: drillLimits.drillExamplesMax })
+
+/** Registers a record that a consumer has read. */
+export const checkRecord = (check: DeliveryCheck, consumer: string, partition: number, record: RecordCursor): void => {
+  const [producer, value] = [record.key()?.toString() ?? "", record.value()?.toString() ?? ""]
+  check.read(consumer, { producer, partition }, /^\d+$/.test(value) ? Number(value) : Number.NaN)
 }
 
-const awaitFirstSuccesses = Effect.fnUntraced(function* (
-  clients: ReadonlyArray<Client>,
-  screen: Timeline
-): Effect.fn.Return<void, CommandFailed> {
+const awaitFirstSuccesses = Effect.fnUntraced(function* (clients: ReadonlyArray<Client>, screen: Timeline) {
   const deadlineMs = screen.now() + drillLimits.drillDrainMs
   while (true) {
     const idle = clients.filter(({ pauses }) => pauses.count === 0)
     if (idle.length === 0) return
     if (screen.now() > deadlineMs) {
-      const names = idle.map(nameOf).join(", ")
+      const names = idle.map(({ name }) => name).join(", ")
       return yield* failed(
         `the drill could not start: these clients made no progress within ${secondsText(drillLimits.drillDrainMs)}: ${names}`
       )
@@ -140,20 +111,7 @@ const awaitFirstSuccesses = Effect.fnUntraced(function* (
   }
 })
 
-export const clientOf = (
-  kind: Client["kind"],
-  region: string,
-  reportedMs: number = drillLimits.drillPauseReportedMs
-): Client => ({
-  kind,
-  region,
-  pauses: new Pauses({ reportedMs, pausesMax: drillLimits.drillPausesMax }),
-  problem: undefined,
-  isFailing: false,
-  agent: ""
-})
-
-export const connectCluster = (region: DrillRegion, { kind }: Pick<Client, "kind">) =>
+export const connectCluster = (region: DrillRegion, { kind }: Pick<ClientReport, "kind">): Connect =>
   makeCluster({
     bootstrap: region.bootstrap,
     security: region.security,
@@ -162,131 +120,139 @@ export const connectCluster = (region: DrillRegion, { kind }: Pick<Client, "kind
     metadataAgeMs: drillLimits.drillMetadataMs
   })
 
-const nameOf = ({ kind, region }: Client): string => `${kind} ${region}`
-
-/** Reports a client's failure. Further failures are not reported until the client has succeeded again. */
-export const noteFailure = (screen: Pick<Screen, "report">, client: Client, what: string): void => {
-  if (client.isFailing) return
-  client.isFailing = true
-  screen.report(nameOf(client), what)
+const KINDS = {
+  producer: { verb: "writes", reportedMs: drillLimits.drillPauseReportedMs },
+  consumer: { verb: "reads", reportedMs: drillLimits.drillPauseReportedMs },
+  processor: { verb: "commits", reportedMs: drillLimits.drillProcessorPauseMs },
+  worker: { verb: "fetches jobs", reportedMs: drillLimits.drillProcessorPauseMs }
 }
 
-const VERBS = { producer: "writes", consumer: "reads", processor: "commits", worker: "fetches jobs" } as const
+export type Client = Effect.Success<ReturnType<typeof openClient>>
 
-/** Records a success, and reports it if it ends a pause or if the client has moved to another agent. */
-export const noteSuccess = (screen: Timeline, client: Client, cluster: Cluster, topic: string): void => {
-  const atMs = screen.now()
-  const pause = client.pauses.note(atMs)
-  client.isFailing = false
-  const view = cluster.view()
-  const leader = view === undefined ? undefined : leaderIn(view, topic, 0)
-  const agent = leader === undefined ? client.agent : addressText(leader)
-  const hasMoved = client.agent !== "" && client.agent !== agent
-  client.agent = agent
-  const verb = VERBS[client.kind]
-  if (pause !== undefined) {
-    screen.report(nameOf(client), `${verb} again after ${secondsText(lengthOf(pause))}, through ${agent}`, atMs)
-  } else if (hasMoved) screen.report(nameOf(client), `now ${verb} through ${agent}`, atMs)
-}
-
-interface Writing extends Options {
-  readonly cluster: Cluster
-  readonly client: Client
-  readonly producer: Producer
-  readonly work: { readonly isOver: boolean }
-}
-
-/**
- * Writes to one partition, one batch at a time. Each batch contains the records that the configured rate requires by
- * now.
- */
-const writeTo = Effect.fnUntraced(function* (writing: Writing, partition: number) {
-  const { check, client, cluster, producer, recordsPerSecond, screen, topic, work } = writing
-  const stream = { producer: client.region, partition }
-  const key = Buffer.from(client.region)
-  yield* Effect.sleep((partition * drillLimits.drillBatchMs) / PARTITIONS.length)
-  const beginMs = screen.now()
-  let written = 0
-  while (!work.isOver) {
-    const due = Math.floor(((screen.now() - beginMs) * recordsPerSecond) / PARTITIONS.length / 1_000) - written
-    const count = Math.min(due, drillLimits.drillBatchRecordsMax)
-    if (count > 0) {
-      const first = check.sent(stream, count)
-      const records = Array.from({ length: count }, (_, index) => ({ key, value: Buffer.from(String(first + index)) }))
-      const result = yield* Effect.result(producer.produce({ topic, partition, records, timestampMs: Date.now() }))
-      written += count
-      if (result._tag === "Success") {
-        check.acknowledge(stream, first, count)
-        noteSuccess(screen, client, cluster, topic)
-      } else {
-        client.problem ??= `${count} records were rejected: ${failureText(result.failure)}`
-        screen.report(nameOf(client), client.problem)
-      }
+/** Opens a client of one region, which measures its pauses and reports its events in the timeline. */
+export const openClient = Effect.fnUntraced(function* (
+  kind: ClientReport["kind"],
+  region: DrillRegion,
+  screen: Timeline
+) {
+  const { verb, reportedMs } = KINDS[kind]
+  const name = `${kind} ${region.name}`
+  const cluster = yield* connectCluster(region, { kind })
+  const pauses = new Pauses({ reportedMs, pausesMax: drillLimits.drillPausesMax })
+  let isFailing = false
+  /** The address of the agent that the client uses. It is empty before the first success. */
+  let agent = ""
+  return {
+    kind,
+    region: region.name,
+    name,
+    cluster,
+    pauses,
+    /** The error from which the client could not recover, if any. */
+    problem: undefined as string | undefined,
+    /** Reports a failure. Further failures are not reported until the client has succeeded again. */
+    noteFailure(what: string, error: unknown): void {
+      if (!isFailing) screen.report(name, `${what}: ${failureText(error)}`)
+      isFailing = true
+    },
+    /** Records a success, and reports it if it ends a pause or if the client has moved to another agent. */
+    noteSuccess(topic: string): void {
+      const [atMs, view, before] = [screen.now(), cluster.view(), agent]
+      const pause = pauses.note(atMs)
+      isFailing = false
+      const leader = view && leaderIn(view, topic, 0)
+      if (leader !== undefined) agent = addressText(leader)
+      if (pause) screen.report(name, `${verb} again after ${secondsText(lengthOf(pause))}, through ${agent}`, atMs)
+      else if (before !== "" && before !== agent) screen.report(name, `now ${verb} through ${agent}`, atMs)
+    },
+    /** Records that the client did not complete its work at the end of the drill. */
+    giveUp(problem: string): void {
+      this.problem ??= problem
+      pauses.finish(screen.now())
+    },
+    reportWith(records: number): ClientReport {
+      const report = { kind, region: region.name, records, longestPause: pauses.longest, pauses: pauses.reported }
+      return this.problem === undefined ? report : { ...report, problem: this.problem }
     }
-    if (due <= drillLimits.drillBatchRecordsMax) yield* Effect.sleep(drillLimits.drillBatchMs)
   }
 })
 
-const finishProducer = Effect.fnUntraced(function* (screen: Timeline, client: Client, fiber: Fiber.Fiber<unknown>) {
-  if (!(yield* isDoneInTime(Fiber.await(fiber)))) client.problem ??= "its last writes received no response"
-  yield* Fiber.interrupt(fiber)
-  client.pauses.finish(screen.now())
+/** Writes to each partition one batch at a time. A batch contains the records that the configured rate requires by now. */
+const startProducer = Effect.fnUntraced(function* (options: LoadOptions, check: DeliveryCheck, region: DrillRegion) {
+  const { recordsPerSecond, screen, topic } = options
+  const client = yield* openClient("producer", region, screen)
+  const producer = makeProducer(client.cluster, {
+    deliveryTimeoutMs: drillLimits.drillForMsMax + drillLimits.drillHealMs,
+    onRetry: (error) => client.noteFailure("write failed", error)
+  })
+  const key = Buffer.from(region.name)
+  let isOver = false
+  const writeTo = Effect.fnUntraced(function* (partition: number) {
+    const stream = { producer: region.name, partition }
+    yield* Effect.sleep((partition * drillLimits.drillBatchMs) / PARTITIONS.length)
+    const beginMs = screen.now()
+    let written = 0
+    while (!isOver) {
+      const due = Math.floor(((screen.now() - beginMs) * recordsPerSecond) / PARTITIONS.length / 1_000) - written
+      const count = Math.min(due, drillLimits.drillBatchRecordsMax)
+      if (count > 0) {
+        const first = check.sent(stream, count)
+        const records = Array.from({ length: count }, (_, index) => ({ key, value: Buffer.from(`${first + index}`) }))
+        const result = yield* Effect.result(producer.produce({ topic, partition, records, timestampMs: Date.now() }))
+        written += count
+        if (result._tag === "Success") {
+          check.acknowledge(stream, first, count)
+          client.noteSuccess(topic)
+        } else {
+          client.problem ??= `${count} records were rejected: ${failureText(result.failure)}`
+          screen.report(client.name, client.problem)
+        }
+      }
+      if (due <= drillLimits.drillBatchRecordsMax) yield* Effect.sleep(drillLimits.drillBatchMs)
+    }
+  })
+  const fiber = yield* Effect.forkScoped(Effect.forEach(PARTITIONS, writeTo, { concurrency: "unbounded" }))
+  const finish = Effect.gen(function* () {
+    isOver = true
+    if (!(yield* isDoneInTime(Fiber.await(fiber)))) client.problem ??= "its last writes received no response"
+    yield* Fiber.interrupt(fiber)
+    client.pauses.finish(screen.now())
+  })
+  return { client, finish }
 })
 
 export const isDoneInTime = (wait: Effect.Effect<unknown, unknown>): Effect.Effect<boolean> =>
   Effect.isSuccess(Effect.timeout(wait, drillLimits.drillDrainMs))
 
-interface Reading {
-  readonly client: Client
-  readonly fiber: Fiber.Fiber<unknown, unknown>
-  /** The next offset to read in each partition. */
-  readonly nextOffsets: Array<number>
-}
-
-const startConsumer = Effect.fnUntraced(function* (
-  { topic, check, screen }: Options,
-  client: Client,
-  cluster: Cluster
-): Effect.fn.Return<Reading, never, Scope.Scope> {
+const startConsumer = Effect.fnUntraced(function* (options: LoadOptions, check: DeliveryCheck, region: DrillRegion) {
+  const { topic, screen } = options
+  const client = yield* openClient("consumer", region, screen)
   const nextOffsets = PARTITIONS.map(() => 0)
-  const reading = consume(cluster, {
+  const reading = consume(client.cluster, {
     topic,
     from: new Map(nextOffsets.entries()),
     onFetched: (fetched) =>
       Effect.sync(() => {
-        const { partition } = fetched
-        eachRecord(fetched, (record) => {
-          const producer = record.key()?.toString() ?? ""
-          const value = record.value()?.toString() ?? ""
-          check.read(client.region, { producer, partition }, /^\d+$/.test(value) ? Number(value) : Number.NaN)
-        })
-        nextOffsets[partition] = fetched.nextOffset
-        noteSuccess(screen, client, cluster, topic)
+        eachRecord(fetched, (record) => checkRecord(check, region.name, fetched.partition, record))
+        nextOffsets[fetched.partition] = fetched.nextOffset
+        client.noteSuccess(topic)
       }),
-    onRetry: (error) => noteFailure(screen, client, `read failed: ${failureText(error)}`)
+    onRetry: (error) => client.noteFailure("read failed", error)
   })
-  const reporting = Effect.tapError(reading, (error) =>
+  const noteStop = (error: unknown) =>
     Effect.sync(() => {
       client.problem = `it stopped with an error: ${failureText(error)}`
-      screen.report(nameOf(client), client.problem)
+      screen.report(client.name, client.problem)
     })
-  )
-  return { client, nextOffsets, fiber: yield* Effect.forkScoped(reporting) }
-})
-
-const finishConsumer = Effect.fnUntraced(function* (
-  screen: Timeline,
-  { client, fiber, nextOffsets }: Reading,
-  ends: ReadonlyArray<number>
-) {
-  const isAtEnd = (): boolean => nextOffsets.every((offset, partition) => offset >= ends[partition]!)
-  const deadlineMs = screen.now() + drillLimits.drillDrainMs
-  while (!isAtEnd() && screen.now() < deadlineMs) yield* Effect.sleep(drillLimits.drillBatchMs / 4)
-  if (!isAtEnd()) {
-    client.problem ??= "it did not reach the end of the topic in time"
-    client.pauses.finish(screen.now())
-  }
-  yield* Fiber.interrupt(fiber)
+  const fiber = yield* Effect.forkScoped(Effect.tapError(reading, noteStop))
+  const finishAt = Effect.fnUntraced(function* (ends: ReadonlyArray<number>) {
+    const isAtEnd = (): boolean => nextOffsets.every((offset, partition) => offset >= ends[partition]!)
+    const deadlineMs = screen.now() + drillLimits.drillDrainMs
+    while (!isAtEnd() && screen.now() < deadlineMs) yield* Effect.sleep(drillLimits.drillBatchMs / 4)
+    if (!isAtEnd()) client.giveUp("it did not reach the end of the topic in time")
+    yield* Fiber.interrupt(fiber)
+  })
+  return { client, finishAt }
 })
 
 /** Creates a temporary topic. The topic is deleted when the scope closes, after the clients have stopped. */
@@ -296,7 +262,7 @@ export type CreateTopic = (
 ) => Effect.Effect<string, CommandFailed, Scope.Scope | Connector>
 
 export const topicCreator =
-  (cluster: Effect.Effect<Cluster, never, Scope.Scope | Connector>): CreateTopic =>
+  (cluster: Connect): CreateTopic =>
   (name, configs) => {
     const { drillPartitions: partitions, drillTopicMs: timeoutMs } = drillLimits
     return Effect.acquireRelease(
@@ -313,7 +279,7 @@ export const topicCreator =
 /** The deletion opens new connections, because clients in a closing scope cannot reconnect. */
 export const deleteAtEnd = (
   what: string,
-  connect: Effect.Effect<Cluster, never, Scope.Scope | Connector>,
+  connect: Connect,
   remove: (cluster: Cluster) => Effect.Effect<void, ClusterError>
 ): Effect.Effect<unknown, never, Connector> =>
   Effect.catch(Effect.scoped(Effect.flatMap(connect, remove)), (error) =>

@@ -7,33 +7,11 @@ import { type MetadataStore } from "#core/ports/metadata-store.ts"
 import { type Topology } from "#regions/topology/topology.ts"
 import { PLAYGROUND_REGIONS } from "../playground/plan.ts"
 import { type ClusterFlags } from "../shared/cluster-target.ts"
+import type { DrillFlags } from "./flags.ts"
 import { type CommandFailed } from "../../process/command-failed.ts"
-
-export interface DrillFlags {
-  readonly killRegion: string
-  readonly forMs: number
-  readonly how: "kill" | "freeze" | undefined
-  readonly dir: string | undefined
-  readonly portBase?: number | undefined
-  readonly httpPortBase?: number | undefined
-  readonly bootstrapServer: string | undefined
-  readonly commandConfig?: string | undefined
-  readonly config: string | undefined
-  readonly allow: boolean
-  readonly cutCommand: string | undefined
-  readonly restoreCommand: string | undefined
-  readonly rate: number
-  readonly reports: string
-}
 
 /** The ports of a temporary playground. If a port is undefined, the drill chooses it. */
 export type PlaygroundPorts = Pick<DrillFlags, "portBase" | "httpPortBase">
-
-/** The circumstances in which the command was started. */
-export interface DrillEnvironment {
-  /** Whether standard input is a terminal. */
-  readonly canPrompt: boolean
-}
 
 export interface DrillRegion {
   readonly name: string
@@ -63,8 +41,9 @@ export interface DrillPlan {
   readonly target: TargetPlan
 }
 
-export const planDrill = (flags: DrillFlags, environment: DrillEnvironment): OrProblem<DrillPlan> => {
-  const target = planTarget(flags, environment)
+/** `canPrompt` is true if standard input is a terminal. */
+export const planDrill = (flags: DrillFlags, { canPrompt }: { readonly canPrompt: boolean }): OrProblem<DrillPlan> => {
+  const target = planTarget(flags, canPrompt)
   if (typeof target === "string") return target
   const { killRegion: region, forMs, rate, reports } = flags
   const names: ReadonlyArray<string> =
@@ -79,18 +58,16 @@ export const planDrill = (flags: DrillFlags, environment: DrillEnvironment): OrP
   return { region, forMs, rate, reports, target }
 }
 
-const planTarget = (flags: DrillFlags, { canPrompt }: DrillEnvironment): OrProblem<TargetPlan> => {
+const planTarget = (flags: DrillFlags, canPrompt: boolean): OrProblem<TargetPlan> => {
   const { how = "kill", bootstrapServer, portBase, httpPortBase } = flags
   const hasPorts = portBase !== undefined || httpPortBase !== undefined
   if (hasPorts && (flags.dir !== undefined || bootstrapServer !== undefined)) {
     return "--port-base and --http-port-base apply only to a temporary playground: omit them with --dir or --bootstrap-server"
   }
   if (bootstrapServer !== undefined) return deploymentOf(flags, bootstrapServer, canPrompt)
-  const only = [
-    ["--config", flags.config],
-    ["--cut-command", flags.cutCommand],
-    ["--restore-command", flags.restoreCommand]
-  ].find(([, value]) => value !== undefined)
+  const { config, cutCommand, restoreCommand } = flags
+  const ofDeployment = { "--config": config, "--cut-command": cutCommand, "--restore-command": restoreCommand }
+  const only = Object.entries(ofDeployment).find(([, value]) => value !== undefined)
   if (only !== undefined)
     return `${only[0]} applies only to a deployment: list its agents with --bootstrap-server REGION=HOST:PORT`
   if (flags.dir !== undefined) return { kind: "playground", how, dir: flags.dir }

@@ -78,14 +78,11 @@ export const openPlayground = Effect.fnUntraced(function* (
   const id = randomUUID()
   const request = { id, region: plan.region, how, pid: process.pid }
   let hasAsked = false
-  const restore = Effect.suspend(() =>
-    hasAsked
-      ? Effect.andThen(
-          inDirectory(() => endOutage(dir, id)),
-          Effect.asVoid(awaitOutageState(dir, id, "back"))
-        )
-      : Effect.void
-  )
+  const restore = Effect.gen(function* () {
+    if (!hasAsked) return
+    yield* inDirectory(() => endOutage(dir, id))
+    yield* awaitOutageState(dir, id, "back")
+  })
   return {
     description: "playground",
     regions,
@@ -105,12 +102,13 @@ export const openPlayground = Effect.fnUntraced(function* (
 })
 
 /** Fails if another drill has a region down. Concurrent outages would cancel each other and prove nothing. */
-const requireNoOutage = (dir: string): Effect.Effect<void, CommandFailed> =>
-  Effect.suspend(() => {
-    const other = readActiveOutage(dir)
-    if (other === undefined) return Effect.void
-    return failed(`another drill (pid ${other.pid}) has taken region ${other.region} down: wait until it has finished`)
-  })
+const requireNoOutage = Effect.fnUntraced(function* (dir: string) {
+  const other = readActiveOutage(dir)
+  if (other === undefined) return
+  return yield* failed(
+    `another drill (pid ${other.pid}) has taken region ${other.region} down: wait until it has finished`
+  )
+})
 
 const inDirectory = (write: () => void): Effect.Effect<void, CommandFailed> =>
   Effect.try({
@@ -118,11 +116,7 @@ const inDirectory = (write: () => void): Effect.Effect<void, CommandFailed> =>
     catch: (error) => failed(`could not write to the playground's directory: ${causeText(error)}`)
   })
 
-const awaitOutageState = Effect.fnUntraced(function* (
-  dir: string,
-  id: string,
-  state: OutageResponse["state"]
-): Effect.fn.Return<string, CommandFailed> {
+const awaitOutageState = Effect.fnUntraced(function* (dir: string, id: string, state: OutageResponse["state"]) {
   const deadlineMs = performance.now() + drillLimits.drillCutMs
   while (performance.now() < deadlineMs) {
     const response = readOutageResponse(dir)
@@ -163,10 +157,8 @@ export const startPlayground = Effect.fnUntraced(function* (
     (made) => Effect.sync(() => isKept || rmSync(made, { recursive: true, force: true }))
   )
   const ports = ["--port-base", String(portBase), "--http-port-base", String(httpPortBase)]
-  const child = yield* Effect.acquireRelease(
-    Effect.sync(() => spawnProgram(["playground", "--dir", dir, "--log-format", "json", ...ports])),
-    stopPlayground
-  )
+  const spawning = Effect.sync(() => spawnProgram(["playground", "--dir", dir, "--log-format", "json", ...ports]))
+  const child = yield* Effect.acquireRelease(spawning, stopPlayground)
   let lastError = "it logged no error"
   createInterface(child.stderr!).on("line", (line) => {
     const event = eventOf(line)
@@ -214,28 +206,19 @@ const findFreePorts: Effect.Effect<number, CommandFailed> = Effect.gen(function*
   return yield* failed("found no free ports for a temporary playground: choose them with --port-base")
 })
 
-interface LogLine {
-  readonly level: string
-  readonly agent: string
-  readonly text: string
-  /** The text for the timeline, or undefined if the event does not belong there. */
-  readonly timelineText: string | undefined
-}
+/** `timelineText` is undefined if the event does not belong in the timeline. */
+type LogLine = Readonly<Record<"level" | "agent" | "text", string> & { timelineText: string | undefined }>
 
 /** Parses a line of the playground's log, and describes it if an agent stops or resumes writing to a bucket. */
 export const eventOf = (line: string): LogLine => {
   // Node itself may have printed the line, which is then not JSON.
   const fields = Object(parseJson(line)) as Readonly<Record<string, unknown>>
   const textOf = (name: string): string => (typeof fields[name] === "string" ? fields[name] : "")
-  const timelineText: Readonly<Partial<Record<EventName, string>>> = {
+  const timelineTexts: Readonly<Partial<Record<EventName, string>>> = {
     "bucket.suspended": `stops waiting for bucket ${textOf("bucket")}`,
     "bucket.resumed": `writes to bucket ${textOf("bucket")} again`
   }
   const text = textOf("error") || textOf("event") || line
-  return {
-    level: textOf("level"),
-    agent: textOf("agent"),
-    text,
-    timelineText: timelineText[textOf("eventName") as EventName]
-  }
+  const timelineText = timelineTexts[textOf("eventName") as EventName]
+  return { level: textOf("level"), agent: textOf("agent"), text, timelineText }
 }

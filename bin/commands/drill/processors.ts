@@ -6,51 +6,31 @@
  * and continues at the group's committed offsets. A read_committed consumer must therefore read 0, 1, 2 and so on from
  * each processor in each partition, and nothing else.
  */
-import { Effect, Fiber, type Scope } from "effect"
+import { Effect, Fiber } from "effect"
 import { type Cluster, type ClusterError } from "#core/client/cluster.ts"
 import { eachRecord } from "#core/client/reading/consumer.ts"
 import { fetchOnce } from "#core/client/reading/fetch-once.ts"
 import { listOffsetsAt, type PartitionOffset } from "#core/client/admin/list-offsets.ts"
-import {
-  fetchStableOffsets,
-  initTransactionalProducer,
-  type TransactionalProducer
-} from "#core/client/transactional-producer.ts"
-import { type Connector } from "#core/ports/connector.ts"
-import { DeliveryCheck } from "./delivery-check.ts"
+import { fetchStableOffsets, initTransactionalProducer } from "#core/client/transactional-producer.ts"
+import { sumOf } from "#core/model/collections/sum-of.ts"
+import { type DeliveryCheck } from "./delivery-check.ts"
 import { failureText } from "../shared/failure-text.ts"
 import { drillLimits } from "./limits.ts"
 import {
-  type Client,
-  PARTITIONS,
-  clientOf,
-  clientReportOf,
-  connectCluster,
+  checkRecord,
   isDoneInTime,
-  noteFailure,
-  noteSuccess
+  type LoadOptions,
+  makeCheck,
+  openClient,
+  PARTITIONS,
+  type Starting
 } from "./load.ts"
 import { type DrillRegion } from "./plan.ts"
 import { type TransactionsReport } from "./report.ts"
-import { type Screen } from "./screen.ts"
 
-export interface ProcessorOptions {
-  readonly regions: ReadonlyArray<DrillRegion>
+export interface ProcessorOptions extends Pick<LoadOptions, "regions" | "steady" | "screen"> {
   readonly input: string
   readonly output: string
-  /** A client that bootstraps from the regions that stay up. */
-  readonly steady: Cluster
-  readonly screen: Pick<Screen, "now" | "report">
-}
-
-interface Processor {
-  readonly client: Client
-  readonly cluster: Cluster
-  /** The transactional id, which is also the group id. */
-  readonly id: string
-  /** For each partition, the number of input records that the check expects from this processor. */
-  readonly expected: Array<number>
-  readonly ended: { commit: number; abort: number }
 }
 
 interface Scene extends ProcessorOptions {
@@ -67,11 +47,10 @@ const placesOf = (topic: string, offsets: ReadonlyArray<number>): ReadonlyArray<
   offsets.map((offset, partition) => ({ topic, partition, offset }))
 
 /** Returns why the processors cannot run, or undefined if they can. */
-export const findObstacle = Effect.fnUntraced(function* ({
-  regions,
-  input,
-  steady
-}: Omit<ProcessorOptions, "output">): Effect.fn.Return<string | undefined, ClusterError> {
+export const findObstacle = Effect.fnUntraced(function* (
+  options: Omit<ProcessorOptions, "output">
+): Effect.fn.Return<string | undefined, ClusterError> {
+  const { regions, input, steady } = options
   const tryTransaction = Effect.fnUntraced(function* ({ name }: DrillRegion) {
     const producer = yield* initTransactionalProducer(steady, { transactionalId: idOf(input, name), timeoutMs })
     yield* producer.sendOffsets(idOf(input, name), placesOf(input, [0]))
@@ -90,91 +69,93 @@ export const findObstacle = Effect.fnUntraced(function* ({
  */
 export const startProcessors = Effect.fnUntraced(function* (
   options: ProcessorOptions
-): Effect.fn.Return<Effect.Effect<TransactionsReport>, never, Scope.Scope | Connector> {
-  const { regions, input, screen } = options
-  const check = new DeliveryCheck({
-    producers: regions.map(({ name }) => name),
-    consumers: [READER],
-    partitions: PARTITIONS.length,
-    examplesMax: drillLimits.drillExamplesMax
-  })
+): Starting<Effect.Effect<TransactionsReport>, never> {
+  const { regions, output, steady } = options
+  const check = makeCheck(
+    regions.map(({ name }) => name),
+    [READER]
+  )
   const scene = { ...options, check }
-  const processors: Array<Processor> = []
-  for (const region of regions) {
-    const client = clientOf("processor", region.name, drillLimits.drillProcessorPauseMs)
-    client.pauses.start(screen.now())
-    const cluster = yield* connectCluster(region, client)
-    const progress = { expected: PARTITIONS.map(() => 0), ended: { commit: 0, abort: 0 } }
-    processors.push({ client, cluster, id: idOf(input, region.name), ...progress })
-  }
-  const running = yield* Effect.forEach(processors, (each) => Effect.forkScoped(keepProcessing(scene, each)))
+  const processors = yield* Effect.forEach(regions, (region) => startProcessor(scene, region))
   const readOffsets = PARTITIONS.map(() => 0)
   const reading = yield* Effect.forkScoped(readOutput(scene, readOffsets))
-  return Effect.gen(function* () {
-    const finishing = processors.map((processor, index) =>
-      Effect.ensuring(finishProcessor(scene, processor), Fiber.interrupt(running[index]!))
-    )
-    yield* Effect.all(finishing, { concurrency: "unbounded" })
-    const isRead = yield* isDoneInTime(untilOutputIsRead(scene, readOffsets))
+  const untilOutputIsRead = Effect.gen(function* () {
+    const ends = yield* endOffsetsOf(steady, output)
+    while (ends.some((end, partition) => readOffsets[partition]! < end)) yield* idle
+  })
+  return Effect.gen(function* (): Effect.fn.Return<TransactionsReport> {
+    yield* Effect.forEach(processors, ({ finish }) => finish, { concurrency: "unbounded" })
+    const isReadToEnd = yield* isDoneInTime(untilOutputIsRead)
     yield* Fiber.interrupt(reading)
-    return reportOf(scene, processors, isRead)
+    const committed = sumOf(processors, ({ ended }) => ended.commit)
+    const aborted = sumOf(processors, ({ ended }) => ended.abort)
+    const clients = processors.map(({ client }) => client.reportWith(check.acknowledged(client.region)))
+    return { wasRun: true, topic: output, committed, aborted, isReadToEnd, delivery: check.result(), clients }
   })
 })
 
-/** Like an application that crashes, a processor restarts after any error, and then resumes at its committed offsets. */
-const keepProcessing = (scene: Scene, processor: Processor): Effect.Effect<never> =>
-  processUntilError(scene, processor).pipe(
-    Effect.catch((error) => {
-      noteFailure(scene.screen, processor.client, `restarts after an error: ${failureText(error)}`)
-      return Effect.sleep(drillLimits.drillBatchMs)
-    }),
-    Effect.forever
-  )
+const startProcessor = Effect.fnUntraced(function* (scene: Scene, region: DrillRegion) {
+  const { input, output, steady, screen, check } = scene
+  const client = yield* openClient("processor", region, screen)
+  client.pauses.start(screen.now())
+  /** The transactional id, which is also the group id. */
+  const id = idOf(input, region.name)
+  const key = Buffer.from(region.name)
+  const ended = { commit: 0, abort: 0 }
+  const expected = PARTITIONS.map(() => 0)
 
-const processUntilError = Effect.fnUntraced(function* (scene: Scene, processor: Processor) {
-  const { client, cluster, id, ended } = processor
-  const producer = yield* initTransactionalProducer(cluster, { transactionalId: id, timeoutMs })
-  let offsets = yield* committedOffsets(cluster, id)
-  while (true) {
-    const fetched = yield* fetchOnce(cluster, placesOf(scene.input, offsets), FETCH)
-    const nextOffsets = [...offsets]
-    for (const { partition, nextOffset } of fetched) nextOffsets[partition] = nextOffset
-    if (nextOffsets.some((offset, partition) => offset > offsets[partition]!)) {
-      const outcome = (ended.commit + ended.abort + 1) % drillLimits.drillAbortEvery === 0 ? "abort" : "commit"
-      expectOutput(scene, processor, nextOffsets)
-      yield* writeTransaction(scene, processor, producer, { offsets, nextOffsets, outcome })
-      ended[outcome] += 1
-      noteSuccess(scene.screen, client, cluster, scene.output)
-      offsets = outcome === "commit" ? nextOffsets : yield* committedOffsets(cluster, id)
+  /** Makes the check expect one output record for each input record below these offsets. */
+  const expectOutput = (endOffsets: ReadonlyArray<number>): void => {
+    for (const [partition, endOffset] of endOffsets.entries()) {
+      const count = endOffset - expected[partition]!
+      if (count <= 0) continue
+      const stream = { producer: region.name, partition }
+      check.acknowledge(stream, check.sent(stream, count), count)
+      expected[partition] = endOffset
     }
-    yield* Effect.sleep(drillLimits.drillBatchMs)
   }
-})
 
-interface Transaction {
-  /** The range of input offsets in each partition. */
-  readonly offsets: ReadonlyArray<number>
-  readonly nextOffsets: ReadonlyArray<number>
-  readonly outcome: "commit" | "abort"
-}
-
-const writeTransaction = Effect.fnUntraced(function* (
-  { input, output }: Scene,
-  { client, id }: Processor,
-  producer: TransactionalProducer,
-  { offsets, nextOffsets, outcome }: Transaction
-) {
-  const key = Buffer.from(client.region)
-  const writes = offsets.flatMap((first, partition) => {
-    const records = Array.from({ length: nextOffsets[partition]! - first }, (_, index) => {
-      return { key, value: outcome === "abort" ? ABORTED : Buffer.from(String(first + index)) }
-    })
-    return records.length === 0
-      ? []
-      : [producer.produce({ topic: output, partition, records, timestampMs: Date.now() })]
+  const processUntilError = Effect.gen(function* () {
+    const producer = yield* initTransactionalProducer(client.cluster, { transactionalId: id, timeoutMs })
+    let offsets = yield* committedOffsets(client.cluster, id)
+    while (true) {
+      const fetched = yield* fetchOnce(client.cluster, placesOf(input, offsets), FETCH)
+      const ends = [...offsets]
+      for (const { partition, nextOffset } of fetched) ends[partition] = nextOffset
+      if (ends.some((offset, partition) => offset > offsets[partition]!)) {
+        const outcome = (ended.commit + ended.abort + 1) % drillLimits.drillAbortEvery === 0 ? "abort" : "commit"
+        expectOutput(ends)
+        const writes = offsets.flatMap((first, partition) => {
+          const valueAt = (index: number) => (outcome === "abort" ? ABORTED : Buffer.from(String(first + index)))
+          const records = Array.from({ length: ends[partition]! - first }, (_, at) => ({ key, value: valueAt(at) }))
+          const batch = { topic: output, partition, records, timestampMs: Date.now() }
+          return records.length === 0 ? [] : [producer.produce(batch)]
+        })
+        yield* Effect.all([...writes, producer.sendOffsets(id, placesOf(input, ends))], { concurrency: "unbounded" })
+        yield* producer.end(outcome)
+        ended[outcome] += 1
+        client.noteSuccess(output)
+        offsets = outcome === "commit" ? ends : yield* committedOffsets(client.cluster, id)
+      }
+      yield* idle
+    }
   })
-  yield* Effect.all([...writes, producer.sendOffsets(id, placesOf(input, nextOffsets))], { concurrency: "unbounded" })
-  yield* producer.end(outcome)
+
+  // Like an application that crashes, a processor restarts after any error, and then resumes at its committed offsets.
+  const processOnce = Effect.catch(processUntilError, (error) => {
+    client.noteFailure("restarts after an error", error)
+    return idle
+  })
+  const fiber = yield* Effect.forkScoped(Effect.forever(processOnce))
+  const untilInputIsCommitted = Effect.gen(function* () {
+    const ends = yield* endOffsetsOf(steady, input)
+    expectOutput(ends)
+    while ((yield* committedOffsets(steady, id)).join() !== ends.join()) yield* idle
+  })
+  const drain = Effect.map(isDoneInTime(untilInputIsCommitted), (isAtEnd) => {
+    if (!isAtEnd) client.giveUp("its committed offsets did not reach the end of the input in time")
+  })
+  return { client, ended, finish: Effect.ensuring(drain, Fiber.interrupt(fiber)) }
 })
 
 const committedOffsets = (cluster: Cluster, groupId: string): Effect.Effect<ReadonlyArray<number>, ClusterError> =>
@@ -182,26 +163,12 @@ const committedOffsets = (cluster: Cluster, groupId: string): Effect.Effect<Read
     PARTITIONS.map((partition) => found.find((each) => each.partition === partition)?.offset ?? 0)
   )
 
-/** Makes the check expect one output record for each input record below these offsets. */
-const expectOutput = ({ check }: Scene, { client, expected }: Processor, endOffsets: ReadonlyArray<number>): void => {
-  for (const [partition, endOffset] of endOffsets.entries()) {
-    const count = endOffset - expected[partition]!
-    if (count <= 0) continue
-    const stream = { producer: client.region, partition }
-    check.acknowledge(stream, check.sent(stream, count), count)
-    expected[partition] = endOffset
-  }
-}
-
-/** Reads the committed output until it is interrupted. A failed fetch is repeated, and `isRead` reports a lasting failure. */
+/** Reads the committed output until it is interrupted. A failed fetch is repeated, and `isReadToEnd` reports a lasting failure. */
 const readOutput = ({ steady, output, check }: Scene, offsets: Array<number>): Effect.Effect<never> =>
   Effect.suspend(() => fetchOnce(steady, placesOf(output, offsets), { ...FETCH, isReadCommitted: true })).pipe(
     Effect.flatMap((fetched) => {
       for (const { partition, offset, nextOffset, batches } of fetched) {
-        eachRecord({ batches, fromOffset: offset }, (record) => {
-          const [producer, value] = [record.key()?.toString() ?? "", record.value()?.toString() ?? ""]
-          check.read(READER, { producer, partition }, /^\d+$/.test(value) ? Number(value) : Number.NaN)
-        })
+        eachRecord({ batches, fromOffset: offset }, (record) => checkRecord(check, READER, partition, record))
         offsets[partition] = nextOffset
       }
       return fetched.some(({ offset, nextOffset }) => nextOffset > offset) ? Effect.void : idle
@@ -218,37 +185,3 @@ export const endOffsetsOf = (cluster: Cluster, topic: string): Effect.Effect<Rea
     found.toSorted((left, right) => left.partition - right.partition).map(({ offset }) => offset)
   )
 }
-
-/** Waits until the group's committed offsets are exactly at the end of the input. */
-const finishProcessor = Effect.fnUntraced(function* (scene: Scene, processor: Processor) {
-  const { steady, input, screen } = scene
-  const isAtEnd = yield* isDoneInTime(
-    Effect.gen(function* () {
-      const ends = yield* endOffsetsOf(steady, input)
-      expectOutput(scene, processor, ends)
-      while ((yield* committedOffsets(steady, processor.id)).join() !== ends.join()) yield* idle
-    })
-  )
-  if (isAtEnd) return
-  processor.client.problem = "its committed offsets did not reach the end of the input in time"
-  processor.client.pauses.finish(screen.now())
-})
-
-const untilOutputIsRead = Effect.fnUntraced(function* ({ steady, output }: Scene, offsets: ReadonlyArray<number>) {
-  const ends = yield* endOffsetsOf(steady, output)
-  while (ends.some((end, partition) => offsets[partition]! < end)) yield* idle
-})
-
-const reportOf = (
-  { check, output }: Scene,
-  processors: ReadonlyArray<Processor>,
-  isRead: boolean
-): TransactionsReport => ({
-  wasRun: true,
-  topic: output,
-  committed: processors.reduce((sum, { ended }) => sum + ended.commit, 0),
-  aborted: processors.reduce((sum, { ended }) => sum + ended.abort, 0),
-  isReadToEnd: isRead,
-  delivery: check.result(),
-  clients: processors.map(({ client }) => clientReportOf(client, check.acknowledged(client.region)))
-})

@@ -3,6 +3,7 @@
  *
  * All text that comes from outside passes through `escape`.
  */
+import type { Lines, Rows } from "../shared/output.ts"
 import { lengthOf } from "./pauses.ts"
 import {
   type AbortedReport,
@@ -19,10 +20,9 @@ import {
 
 export const reportPage = (report: DrillReport): string => {
   const { region, phases, verdict } = report
-  const said = verdictOf(report)
   return pageOf(report, {
     heading: `Region ${region} was down for ${secondsText(phases.backMs - phases.awayMs)}`,
-    verdict: { kind: verdict, name: verdict === "passed" ? "Passed" : "Failed", text: said },
+    verdict: { kind: verdict, name: verdict === "passed" ? "Passed" : "Failed", text: verdictOf(report) },
     main: `${figuresOf(report)}
 <section><h2>What each client saw</h2>
 ${outageChart(report)}
@@ -89,13 +89,10 @@ ${main}
 `
 }
 
-const timelineOf = ({ timeline }: DrillReport | AbortedReport): string =>
-  `<section class="timeline"><h2>Timeline</h2>
-${tableOf(
-  ["time", "source", "event"],
-  timeline.map(({ atMs, who, what }) => [atText(atMs), who, what]),
-  [0]
-)}</section>`
+const timelineOf = ({ timeline }: DrillReport | AbortedReport): string => {
+  const rows = timeline.map(({ atMs, who, what }) => [atText(atMs), who, what])
+  return `<section class="timeline"><h2>Timeline</h2>\n${tableOf(["time", "source", "event"], rows, [0])}</section>`
+}
 
 /** Formats a time since the start of the drill. */
 const atText = (ms: number): string => `${(ms / 1_000).toFixed(1)} s`
@@ -125,17 +122,15 @@ const figuresOf = (report: DrillReport): string => {
   return `<dl class="figures">${cells.join("")}</dl>`
 }
 
-const clientsOf = (report: DrillReport): string =>
-  tableOf(
-    ["client", "records", "longest pause", "when"],
-    allClientsOf(report).map(({ kind, region, records, longestPause, problem }) => [
-      `${kind} ${region}${problem === undefined ? "" : `: ${problem}`}`,
-      countText(records),
-      secondsText(lengthOf(longestPause)),
-      `${atText(longestPause.fromMs)} to ${atText(longestPause.toMs)}`
-    ]),
-    [1, 2, 3]
-  )
+const clientsOf = (report: DrillReport): string => {
+  const rows = allClientsOf(report).map(({ kind, region, records, longestPause, problem }) => [
+    `${kind} ${region}${problem === undefined ? "" : `: ${problem}`}`,
+    countText(records),
+    secondsText(lengthOf(longestPause)),
+    `${atText(longestPause.fromMs)} to ${atText(longestPause.toMs)}`
+  ])
+  return tableOf(["client", "records", "longest pause", "when"], rows, [1, 2, 3])
+}
 
 const placementsOf = (report: DrillReport): string => {
   const details = report.placements.map((each) =>
@@ -164,7 +159,7 @@ const shareGroupOf = ({ shareGroup }: DrillReport): string => {
   const result = `<section><h2>Share group</h2><p>${escape(shareGroupText(shareGroup))}.</p>`
   if (!shareGroup.wasRun) return `${result}</section>`
   const { redelivered, examples } = shareGroup.jobs
-  const rows = examples.map(({ problem, partition, offset }) => [problem, String(partition), String(offset)])
+  const rows = examples.map(({ problem, partition, offset }) => [problem, partition, offset])
   return `${result}
 <p>Each record was a job for share group ${escape(shareGroup.group)}, which had a worker in each region. Every job had to be
 accepted by a worker, and must not be delivered after its acceptance was confirmed. Redeliveries before that confirmation are
@@ -172,15 +167,13 @@ allowed, and the workers counted ${countText(redelivered)}.</p>
 ${rows.length === 0 ? "" : tableOf(["first incorrect jobs", "partition", "offset"], rows, [1, 2])}</section>`
 }
 
-const wrongRecords = (heading: string, delivery: DrillReport["delivery"]): string =>
-  delivery.examples.length === 0
-    ? ""
-    : `<section><h2>${heading}</h2>${tableOf(
-        ["problem", "consumer", "producer", "partition", "number"],
-        delivery.examples.map(({ problem, consumer, producer, partition, number }) => {
-          return [problem === "doubled" ? "duplicated" : problem, consumer, producer, String(partition), String(number)]
-        })
-      )}</section>`
+const wrongRecords = (heading: string, { examples }: DrillReport["delivery"]): string => {
+  const rows = examples.map(({ problem, consumer, producer, partition, number }) => {
+    return [problem === "doubled" ? "duplicated" : problem, consumer, producer, partition, number]
+  })
+  const table = tableOf(["problem", "consumer", "producer", "partition", "number"], rows)
+  return rows.length === 0 ? "" : `<section><h2>${heading}</h2>${table}</section>`
+}
 
 const listOf = (texts: ReadonlyArray<string>): string =>
   `<ul>${texts.map((text) => `<li>${escape(text)}</li>`).join("")}</ul>`
@@ -240,15 +233,10 @@ const ENTITIES: Readonly<Record<string, string>> = {
 const escape = (text: string): string => text.replace(/[&<>"']/g, (character) => ENTITIES[character]!)
 
 /** Builds a table from plain-text cells. `numbers` lists the indexes of the right-aligned columns. */
-const tableOf = (
-  columns: ReadonlyArray<string>,
-  rows: ReadonlyArray<ReadonlyArray<string>>,
-  numbers: ReadonlyArray<number> = []
-): string => {
-  const rowOf = (cells: ReadonlyArray<string>, tag: "th" | "td"): string =>
-    `<tr>${cells
-      .map((cell, index) => `<${tag}${numbers.includes(index) ? ' class="number"' : ""}>${escape(cell)}</${tag}>`)
-      .join("")}</tr>`
+const tableOf = (columns: Lines, rows: Rows, numbers: ReadonlyArray<number> = []): string => {
+  const classOf = (index: number): string => (numbers.includes(index) ? ' class="number"' : "")
+  const rowOf = (cells: Rows[number], tag: "th" | "td"): string =>
+    `<tr>${cells.map((cell, index) => `<${tag}${classOf(index)}>${escape(String(cell))}</${tag}>`).join("")}</tr>`
   const body = rows.map((row) => rowOf(row, "td")).join("\n")
   return `<table><thead>${rowOf(columns, "th")}</thead><tbody>\n${body}\n</tbody></table>`
 }

@@ -32,39 +32,33 @@ export interface LoadResult {
   readonly clients: ReadonlyArray<ClientReport>
 }
 
-/** The result for a topic with another placement (placements.ts), or the reason why it was not tested. */
-export type PlacementReport = { readonly placement: string } & (
-  | { readonly wasRun: false; readonly why: string }
-  | ({ readonly wasRun: true; readonly topic: string } & LoadResult)
-)
+/** The result of an optional part of the drill, or the reason why it was not run. */
+type Part<Result> = { readonly wasRun: false; readonly why: string } | ({ readonly wasRun: true } & Result)
 
-/** The result of the read-process-write loops (processors.ts), or the reason why they were not run. */
-export type TransactionsReport =
-  | { readonly wasRun: false; readonly why: string }
-  | {
-      readonly wasRun: true
-      readonly topic: string
-      readonly committed: number
-      /** The number of transactions that the processors aborted on purpose. */
-      readonly aborted: number
-      /** Whether the read_committed consumer reached the end of the output. */
-      readonly isReadToEnd: boolean
-      /** `acknowledged` counts the output records that must exist, and `unknown` the aborted ones that were read. */
-      readonly delivery: DeliveryResult
-      readonly clients: ReadonlyArray<ClientReport>
-    }
+/** A topic with another placement (placements.ts). */
+export type PlacementReport = { readonly placement: string } & Part<{ readonly topic: string } & LoadResult>
 
-/** The result of the workers (share-group.ts), or the reason why they were not run. */
-export type ShareGroupReport =
-  | { readonly wasRun: false; readonly why: string }
-  | {
-      readonly wasRun: true
-      readonly group: string
-      /** Whether the group's start offsets reached the end of the topic. */
-      readonly isFinished: boolean
-      readonly jobs: JobsResult
-      readonly clients: ReadonlyArray<ClientReport>
-    }
+/** The read-process-write loops (processors.ts). */
+export type TransactionsReport = Part<{
+  readonly topic: string
+  readonly committed: number
+  /** The number of transactions that the processors aborted on purpose. */
+  readonly aborted: number
+  /** Whether the read_committed consumer reached the end of the output. */
+  readonly isReadToEnd: boolean
+  /** `acknowledged` counts the output records that must exist, and `unknown` the aborted ones that were read. */
+  readonly delivery: DeliveryResult
+  readonly clients: ReadonlyArray<ClientReport>
+}>
+
+/** The workers (share-group.ts). */
+export type ShareGroupReport = Part<{
+  readonly group: string
+  /** Whether the group's start offsets reached the end of the topic. */
+  readonly isFinished: boolean
+  readonly jobs: JobsResult
+  readonly clients: ReadonlyArray<ClientReport>
+}>
 
 /** The fields that every report has, even if the drill was aborted. */
 export interface DrillRecord {
@@ -86,7 +80,7 @@ export interface AbortedReport extends DrillRecord {
   readonly verdict: "broken off"
 }
 
-export interface DrillReport extends DrillRecord {
+export interface DrillReport extends DrillRecord, LoadResult {
   readonly verdict: "passed" | "failed"
   readonly topic: string
   /** The start of each phase, in milliseconds since the drill started. */
@@ -101,8 +95,6 @@ export interface DrillReport extends DrillRecord {
   }
   /** Whether the recovery time includes the repair of missing copies. If false, it covers only the clients. */
   readonly isRepairWatched: boolean
-  readonly delivery: DeliveryResult
-  readonly clients: ReadonlyArray<ClientReport>
   readonly placements: ReadonlyArray<PlacementReport>
   readonly transactions: TransactionsReport
   readonly shareGroup: ShareGroupReport
@@ -150,10 +142,7 @@ export const shareGroupProblemsOf = (group: ShareGroupReport): ReadonlyArray<str
     accepted === 0 && "no acceptance was confirmed, so nothing is proven",
     !group.isFinished && "its start offsets did not reach the end of the topic in time"
   ]
-  return [
-    ...problems.flatMap((problem) => (problem ? `share group: ${problem}` : [])),
-    ...clientProblems(group.clients)
-  ]
+  return problems.flatMap((problem) => (problem ? `share group: ${problem}` : [])).concat(clientProblems(group.clients))
 }
 
 export const placementProblemsOf = (placements: ReadonlyArray<PlacementReport>): ReadonlyArray<string> =>
@@ -171,12 +160,8 @@ export const placementRows = (report: DrillReport): ReadonlyArray<ReadonlyArray<
     const { placement, delivery, clients } = each
     const pauseOf = (kind: ClientReport["kind"]): string =>
       secondsText(Math.max(...clients.map((client) => (client.kind === kind ? lengthOf(client.longestPause) : 0))))
-    return [
-      placement,
-      ...[delivery.acknowledged, delivery.lost].map(countText),
-      pauseOf("producer"),
-      pauseOf("consumer")
-    ]
+    const counts = [delivery.acknowledged, delivery.lost].map(countText)
+    return [placement, ...counts, pauseOf("producer"), pauseOf("consumer")]
   })
 
 export const transactionsText = (transactions: TransactionsReport): string => {

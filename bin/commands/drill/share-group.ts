@@ -3,12 +3,11 @@
  *
  * A share group never expires, so the drill creates one only if its user may also delete it.
  */
-import { Effect, Fiber, type Scope } from "effect"
+import { Effect, Fiber } from "effect"
 import { alterStartOffsets, fetchStartOffsets } from "#core/client/admin/share-offsets.ts"
 import { type Cluster, type ClusterError, type View } from "#core/client/cluster.ts"
 import { atCoordinator } from "#core/client/coordinators.ts"
 import { checkErrorCode, unavailable, leaderIn, noLeader } from "#core/client/leaders.ts"
-import { type Connector } from "#core/ports/connector.ts"
 import { DeleteGroups } from "#core/protocol/api/42-delete-groups.ts"
 import { ShareGroupHeartbeat } from "#core/protocol/api/76-share-group-heartbeat.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
@@ -18,15 +17,13 @@ import { JobCheck, type Job } from "./job-check.ts"
 import { drillLimits } from "./limits.ts"
 import {
   type Client,
-  type LoadOptions,
-  PARTITIONS,
-  clientOf,
-  clientReportOf,
-  connectCluster,
+  type Connect,
   deleteAtEnd,
   isDoneInTime,
-  noteFailure,
-  noteSuccess
+  type LoadOptions,
+  openClient,
+  PARTITIONS,
+  type Starting
 } from "./load.ts"
 import { endOffsetsOf } from "./processors.ts"
 import { type ShareGroupReport } from "./report.ts"
@@ -40,11 +37,10 @@ import { ShareFetch } from "#core/protocol/api/78-share-fetch.ts"
 import { ShareAcknowledge } from "#core/protocol/api/79-share-acknowledge.ts"
 import { type ResponseOf } from "#core/protocol/schema.ts"
 import { ACCEPT } from "#core/groups/shares/acknowledgements.ts"
-import { type Screen } from "./screen.ts"
 
 interface Options extends Omit<LoadOptions, "recordsPerSecond"> {
   /** Opens another client like `steady`, because a client in a closing scope cannot reconnect. */
-  readonly connect: Effect.Effect<Cluster, never, Scope.Scope | Connector>
+  readonly connect: Connect
 }
 
 const { drillTopicMs: timeoutMs } = drillLimits
@@ -57,7 +53,7 @@ const memberIdOf = (index: number): string => `worker-${index + 1}`
  */
 export const startShareGroup = Effect.fnUntraced(function* (
   options: Options
-): Effect.fn.Return<Effect.Effect<ShareGroupReport>, CommandFailed, Scope.Scope | Connector> {
+): Starting<Effect.Effect<ShareGroupReport>> {
   const { regions, topic, steady, screen } = options
   const groupId = `${topic}-share-group`
   const why = yield* Effect.catch(createGroup(options, groupId), explainRefusal)
@@ -69,11 +65,10 @@ export const startShareGroup = Effect.fnUntraced(function* (
   const check = new JobCheck()
   const workers = new Map<Worker, Fiber.Fiber<void>>()
   for (const [index, region] of regions.entries()) {
-    const client = clientOf("worker", region.name, drillLimits.drillProcessorPauseMs)
+    const client = yield* openClient("worker", region, screen)
     client.pauses.start(screen.now())
-    const cluster = yield* connectCluster(region, client)
     const ids = { groupId, memberId: memberIdOf(index) }
-    const worker: Worker = { client, cluster, ids, topic, check, screen, accepted: 0, isFinishing: false }
+    const worker: Worker = { client, ids, topic, check, screen, accepted: 0, isFinishing: false }
     workers.set(worker, yield* Effect.forkScoped(Effect.raceFirst(runWorker(worker), sendHeartbeats(worker))))
   }
   return Effect.gen(function* (): Effect.fn.Return<ShareGroupReport> {
@@ -81,16 +76,13 @@ export const startShareGroup = Effect.fnUntraced(function* (
     const finishing = Effect.timeout(awaitOffsets(options, groupId, endOffsets), drillLimits.drillJobsDrainMs)
     const isFinished = endOffsets.length > 0 && (yield* Effect.isSuccess(finishing))
     yield* Effect.forEach(workers, (each) => stopWorker(...each), { concurrency: "unbounded" })
-    const clients = Array.from(workers.keys(), (worker) => clientReportOf(worker.client, worker.accepted))
+    const clients = Array.from(workers.keys(), (worker) => worker.client.reportWith(worker.accepted))
     return { wasRun: true, group: groupId, isFinished, jobs: check.result(endOffsets), clients }
   })
 })
 
 /** Creates the group at the start of the topic, until the scope closes. */
-const createGroup = Effect.fnUntraced(function* (
-  { regions, topic, steady, connect }: Options,
-  groupId: string
-): Effect.fn.Return<undefined, ClusterError, Scope.Scope | Connector> {
+const createGroup = Effect.fnUntraced(function* ({ regions, topic, steady, connect }: Options, groupId: string) {
   // The group does not exist yet, so this only tests the permission.
   yield* deleteGroup(steady, groupId, 0)
   yield* Effect.addFinalizer(() =>
@@ -136,7 +128,7 @@ const awaitOffsets = Effect.fnUntraced(function* (
   { steady, topic }: Options,
   groupId: string,
   endOffsets: ReadonlyArray<number>
-): Effect.fn.Return<void, ClusterError> {
+) {
   while (true) {
     const starts = yield* fetchStartOffsets(steady, { groupId, timeoutMs }, new Set([topic]))
     if (starts.filter(({ partition, offset }) => offset >= endOffsets[partition]!).length === endOffsets.length) return
@@ -148,8 +140,7 @@ const awaitOffsets = Effect.fnUntraced(function* (
 const stopWorker = Effect.fnUntraced(function* (worker: Worker, fiber: Fiber.Fiber<void>): Effect.fn.Return<void> {
   worker.isFinishing = true
   if (yield* isDoneInTime(Fiber.join(fiber))) return
-  worker.client.problem = "its requests still failed at the end of the drill"
-  worker.client.pauses.finish(worker.screen.now())
+  worker.client.giveUp("its requests still failed at the end of the drill")
   yield* Fiber.interrupt(fiber)
 })
 
@@ -161,11 +152,10 @@ const stopWorker = Effect.fnUntraced(function* (worker: Worker, fiber: Fiber.Fib
  */
 interface Worker {
   readonly client: Client
-  readonly cluster: Cluster
   readonly ids: { readonly groupId: string; readonly memberId: string }
   readonly topic: string
   readonly check: JobCheck
-  readonly screen: Pick<Screen, "now" | "report">
+  readonly screen: Options["screen"]
   /** The number of jobs whose acceptance was confirmed to this worker. */
   accepted: number
   /** The worker stops after its next successful cycle. */
@@ -184,8 +174,8 @@ interface Session {
 const [FIRST_EPOCH, LAST_EPOCH] = [0, -1]
 
 /** The worker ignores its assignment, because Meridian assigns all partitions to every member. */
-const sendHeartbeats = Effect.fnUntraced(function* (worker: Worker): Effect.fn.Return<never> {
-  const { cluster, ids, topic, screen, client } = worker
+const sendHeartbeats = Effect.fnUntraced(function* ({ ids, topic, client }: Worker): Effect.fn.Return<never> {
+  const { cluster } = client
   const operation = ShareGroupHeartbeat.name
   const coordinator = { type: "group", key: ids.groupId, operation, timeoutMs: drillLimits.drillTopicMs } as const
   for (let memberEpoch: number = FIRST_EPOCH; ;) {
@@ -195,25 +185,24 @@ const sendHeartbeats = Effect.fnUntraced(function* (worker: Worker): Effect.fn.R
         Effect.as(checkErrorCode(response.errorCode, operation), response.memberEpoch)
       )
     const sent = yield* Effect.result(atCoordinator(cluster, coordinator, send))
-    if (sent._tag === "Failure") noteFailure(screen, client, `rejoins after an error: ${failureText(sent.failure)}`)
+    if (sent._tag === "Failure") client.noteFailure("rejoins after an error", sent.failure)
     memberEpoch = sent._tag === "Success" ? sent.success : FIRST_EPOCH
     yield* Effect.sleep(drillLimits.drillHeartbeatMs)
   }
 })
 
 const runWorker = Effect.fnUntraced(function* (worker: Worker): Effect.fn.Return<void> {
-  const { client, cluster, screen, topic } = worker
+  const { client, screen, topic } = worker
   for (let staleView = 0; ;) {
     const startedMs = screen.now()
-    const cycle = yield* Effect.result(
-      Effect.flatMap(cluster.viewAfter(staleView, topic), (view) => runCycle(worker, view))
-    )
+    const attempt = Effect.flatMap(client.cluster.viewAfter(staleView, topic), (view) => runCycle(worker, view))
+    const cycle = yield* Effect.result(attempt)
     if (cycle._tag === "Success") {
-      noteSuccess(screen, client, cluster, topic)
+      client.noteSuccess(topic)
       if (worker.isFinishing) return
     } else {
-      noteFailure(screen, client, `request failed: ${failureText(cycle.failure)}`)
-      staleView = cluster.view()?.number ?? 0
+      client.noteFailure("request failed", cycle.failure)
+      staleView = client.cluster.view()?.number ?? 0
     }
     yield* Effect.sleep(Math.max(0, startedMs + drillLimits.drillBatchMs - screen.now()))
   }
@@ -244,14 +233,10 @@ const FETCH = {
   forgottenTopicsData: []
 }
 
-const processJobs = Effect.fnUntraced(function* (
-  worker: Worker,
-  session: Session,
-  indexes: ReadonlyArray<number>
-): Effect.fn.Return<void, Failure> {
+const processJobs = Effect.fnUntraced(function* (worker: Worker, session: Session, indexes: ReadonlyArray<number>) {
   const partitions = indexes.map((partitionIndex) => ({ partitionIndex, acknowledgementBatches: [] }))
   const body = { ...worker.ids, ...FETCH, topics: [{ topicId: session.topicId, partitions }] }
-  const response = yield* worker.cluster.request(session.leader, { api: ShareFetch, body, isHeld: true })
+  const response = yield* worker.client.cluster.request(session.leader, { api: ShareFetch, body, isHeld: true })
   const fetched = response.responses.flatMap((topic) => topic.partitions)
   const acquired = fetched.filter(({ acquiredRecords }) => acquiredRecords.length > 0)
   if (acquired.length > 0) yield* acceptJobs(worker, session, acquired)
@@ -262,8 +247,8 @@ const acceptJobs = Effect.fnUntraced(function* (
   worker: Worker,
   { leader, topicId }: Session,
   acquired: ReadonlyArray<Fetched>
-): Effect.fn.Return<void, Failure> {
-  const { check, cluster, ids } = worker
+) {
+  const { check, client, ids } = worker
   const jobs = acquired.flatMap(jobsOf)
   for (const job of jobs) check.noteDelivery(job)
   const partitions = acquired.map(({ partitionIndex, acquiredRecords }) => ({
@@ -271,7 +256,7 @@ const acceptJobs = Effect.fnUntraced(function* (
     acknowledgementBatches: acquiredRecords.map((range) => ({ ...range, acknowledgeTypes: [ACCEPT] }))
   }))
   const body = { ...ids, shareSessionEpoch: LAST_EPOCH, topics: [{ topicId, partitions }] }
-  const sent = yield* Effect.result(cluster.request(leader, { api: ShareAcknowledge, body, isHeld: true }))
+  const sent = yield* Effect.result(client.cluster.request(leader, { api: ShareAcknowledge, body, isHeld: true }))
   if (sent._tag === "Failure") {
     if (sent.failure.outcome === "indefinite") for (const job of jobs) check.noteAcceptance(job, "unconfirmed")
     return yield* sent.failure

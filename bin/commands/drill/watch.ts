@@ -24,15 +24,6 @@ export interface Watch {
   readonly healed: Effect.Effect<number | undefined>
 }
 
-interface Seen {
-  /** The region of each agent, by agent name. */
-  agents: ReadonlyMap<string, string>
-  sequencer: string
-  missing: number | undefined
-  /** The time since which all of the region's agents and segment copies have been present. */
-  completeSinceMs: number | undefined
-}
-
 interface Options {
   readonly store: Store
   readonly topology: Topology
@@ -44,34 +35,55 @@ interface Options {
 export const startWatch = Effect.fnUntraced(function* (
   options: Options
 ): Effect.fn.Return<Watch, MetadataError, Scope.Scope> {
-  const { store, region, screen } = options
-  const before = yield* readAgents(store)
-  const needed = countIn(before, region)
-  const seen: Seen = {
-    agents: before,
-    sequencer: yield* readSequencer(store),
-    missing: undefined,
-    completeSinceMs: undefined
-  }
-  if (seen.sequencer !== "") screen.report("agents", `${seen.sequencer} is the sequencer`)
+  const { store, topology, region, screen } = options
+  const report = (what: string): void => screen.report("agents", what)
+  const buckets = topology.buckets.filter((bucket) => bucket.region === region).map(({ name }) => name)
+  let agents = yield* readAgents(store)
+  let sequencer = yield* readSequencer(store)
+  let missing: number | undefined
+  /** The time since which all of the region's agents and segment copies have been present. */
+  let completeSinceMs: number | undefined
+  const needed = countIn(agents, region)
+  if (sequencer !== "") report(`${sequencer} is the sequencer`)
+
+  const pollAgents = Effect.gen(function* () {
+    const [current, holder] = [yield* readAgents(store), yield* readSequencer(store)]
+    for (const name of agents.keys())
+      if (!current.has(name)) report(`${name} left the cluster: clients are no longer sent to it`)
+    for (const name of current.keys()) if (!agents.has(name)) report(`${name} joined the cluster`)
+    if (holder !== sequencer)
+      report(`${holder} ${sequencer === "" ? "becomes the sequencer" : `takes over as sequencer from ${sequencer}`}`)
+    agents = current
+    sequencer = holder
+  })
+
+  const pollCopies = Effect.gen(function* () {
+    const [atMs, before] = [screen.now(), missing ?? 0]
+    missing = yield* countMissing(store, new Set(buckets))
+    if (missing > 0 && before === 0)
+      report(`segments could not be written to bucket ${buckets.join(" or ")}: they will be copied there later`)
+    if (missing === 0 && before > 0) report("all missing copies are repaired")
+    completeSinceMs = missing === 0 && countIn(agents, region) >= needed ? (completeSinceMs ?? atMs) : undefined
+  })
+
   // A failed query is ignored, and the next poll repeats it.
   const poll = (query: Effect.Effect<void, MetadataError>, pauseMs: number) =>
     startBackgroundTask({ work: Effect.ignore(query), pauseMs })
-  yield* poll(pollAgents(options, seen), drillLimits.drillWatchMs)
-  yield* poll(pollCopies(options, seen, needed), drillLimits.drillCopiesMs)
+  yield* poll(pollAgents, drillLimits.drillWatchMs)
+  yield* poll(pollCopies, drillLimits.drillCopiesMs)
   const healed = Effect.gen(function* () {
     const deadlineMs = screen.now() + drillLimits.drillHealMs
-    seen.completeSinceMs = undefined
+    completeSinceMs = undefined
     while (screen.now() < deadlineMs) {
-      const sinceMs = seen.completeSinceMs
-      if (sinceMs !== undefined && screen.now() - sinceMs >= drillLimits.drillHealedMs) return sinceMs
+      if (screen.now() - (completeSinceMs ?? Infinity) >= drillLimits.drillHealedMs) return completeSinceMs
       yield* Effect.sleep(drillLimits.drillWatchMs)
     }
     return undefined
   })
-  return { missingCopies: () => seen.missing, healed }
+  return { missingCopies: () => missing, healed }
 })
 
+/** Returns the region of each agent, by agent name. */
 const readAgents = (store: Store): Effect.Effect<ReadonlyMap<string, string>, MetadataError> =>
   Effect.map(store.agents, (agents) => new Map(agents.filter(isProduction).map(({ name, region }) => [name, region])))
 
@@ -82,54 +94,13 @@ const countIn = (agents: ReadonlyMap<string, string>, region: string): number =>
 const readSequencer = (store: Store): Effect.Effect<string, MetadataError> =>
   Effect.map(store.shardNotes, ([note]) => note?.holder ?? "")
 
-const pollAgents = Effect.fnUntraced(function* ({ store, screen }: Options, seen: Seen) {
-  const agents = yield* readAgents(store)
-  const sequencer = yield* readSequencer(store)
-  const before = seen.agents
-  seen.agents = agents
-  for (const name of before.keys()) {
-    if (!agents.has(name)) screen.report("agents", `${name} left the cluster: clients are no longer sent to it`)
-  }
-  for (const name of agents.keys()) if (!before.has(name)) screen.report("agents", `${name} joined the cluster`)
-  if (sequencer === seen.sequencer) return
-  screen.report(
-    "agents",
-    seen.sequencer === ""
-      ? `${sequencer} becomes the sequencer`
-      : `${sequencer} takes over as sequencer from ${seen.sequencer}`
-  )
-  seen.sequencer = sequencer
-})
-
-const pollCopies = Effect.fnUntraced(function* (
-  { store, topology, region, screen }: Options,
-  seen: Seen,
-  needed: number
-) {
-  const buckets = topology.buckets.filter((bucket) => bucket.region === region).map(({ name }) => name)
-  const atMs = screen.now()
-  const missing = yield* countMissing(store, new Set(buckets))
-  if (missing > 0 && (seen.missing ?? 0) === 0) {
-    screen.report(
-      "agents",
-      `segments could not be written to bucket ${buckets.join(" or ")}: they will be copied there later`
-    )
-  }
-  if (missing === 0 && (seen.missing ?? 0) > 0) screen.report("agents", "all missing copies are repaired")
-  seen.missing = missing
-  const isComplete = missing === 0 && countIn(seen.agents, region) >= needed
-  seen.completeSinceMs = isComplete ? (seen.completeSinceMs ?? atMs) : undefined
-})
-
 const countMissing = Effect.fnUntraced(function* (store: Store, buckets: ReadonlySet<string>) {
   let count = 0
-  let rows = 0
   const limit = drillLimits.drillCopiesPage
   let after: { readonly segmentId: string; readonly bucket: string } | undefined
-  while (rows < drillLimits.drillCopiesCounted) {
+  for (let rows = 0; rows < drillLimits.drillCopiesCounted; rows += limit) {
     const page = yield* store.missingCopies(after === undefined ? { limit } : { after, limit })
     count += page.filter(({ bucket }) => buckets.has(bucket)).length
-    rows += page.length
     after = page.at(-1)
     if (page.length < limit) break
   }

@@ -29,20 +29,15 @@ import {
   report,
   textTable
 } from "../../shared/output.ts"
+import type { DrillFlags } from "../flags.ts"
 import { drillLimits, REPORTS } from "../limits.ts"
-import { type DrillFlags, withoutRegions } from "../plan.ts"
+import { withoutRegions } from "../plan.ts"
 import { DrillCommand } from "./requests.ts"
 import { judge, obstaclesOf, type Verdict } from "./verdict.ts"
 
-interface ApplicationFlags extends DrillFlags {
-  readonly clientId: string | undefined
-  readonly principal: string | undefined
-  readonly dryRun: boolean
-}
-
 const AGENTS_NEEDED = "Every agent must respond, and run version 0.5.0 or later"
 
-export const findFlagProblem = (flags: ApplicationFlags): string | undefined => {
+export const findFlagProblem = (flags: DrillFlags): string | undefined => {
   const { clientId, principal, forMs } = flags
   if (clientId === undefined && principal === undefined) return "--dry-run needs --client-id or --principal"
   const [foreign] =
@@ -67,7 +62,7 @@ export const findFlagProblem = (flags: ApplicationFlags): string | undefined => 
   return "--allow is missing: the drill interrupts the application. List its clients with --dry-run, and add --allow to confirm"
 }
 
-export const run = Effect.fnUntraced(function* (flags: ApplicationFlags) {
+export const run = Effect.fnUntraced(function* (flags: DrillFlags) {
   const problem = findFlagProblem(flags)
   if (problem !== undefined) return yield* invalid(problem)
   const { killRegion: region, clientId, principal, forMs } = flags
@@ -77,10 +72,7 @@ export const run = Effect.fnUntraced(function* (flags: ApplicationFlags) {
   const checked = yield* Effect.mapError(send("check", order), (error) =>
     error.message.startsWith("this agent has no command") ? failed(`the agent is too old. ${AGENTS_NEEDED}`) : error
   )
-  const obstacles = obstaclesOf(
-    checked,
-    checked.missing.map(({ agent }) => agent)
-  )
+  const obstacles = obstaclesOf(checked, missingNames(checked))
   const fix = checked.missing.length === 0 ? "" : `. ${AGENTS_NEEDED}`
   if (obstacles.length > 0) return yield* failed(printable(`the drill cannot start: ${obstacles.join("; ")}${fix}`))
 
@@ -110,11 +102,8 @@ export const run = Effect.fnUntraced(function* (flags: ApplicationFlags) {
   return yield* report({ ...plan, ...verdict }, verdictText, failure)
 }, quietly)
 
-const conduct = Effect.fnUntraced(function* (
-  send: Send<typeof DrillCommand, CommandFailed>,
-  order: DrillOrder
-): Effect.fn.Return<Verdict, CommandFailed> {
-  const [progress, agents] = [progressPrinter(), new Set<string>()]
+const conduct = Effect.fnUntraced(function* (send: Send<typeof DrillCommand, CommandFailed>, order: DrillOrder) {
+  const progress = progressPrinter()
   let survey: Survey<DrillPart> = yield* send("run", order)
   // The agents have started by now, so their clocks are ahead of this one, and they end the drill on time by themselves.
   const startedAtMs = yield* monotonicMs
@@ -123,7 +112,7 @@ const conduct = Effect.fnUntraced(function* (
     `${order.region} is unreachable for these clients for ${durationFlagText(order.forMs)}; Ctrl-C ends the drill`
   )
   // An agent that starts later may need some renewals to join, but all must take part at the start and at the end.
-  for (const { agent } of survey.missing) agents.add(agent)
+  const agents = missingNames(survey)
   while (obstaclesOf(survey, agents).length === 0 && (yield* elapsed) < order.forMs) {
     for (const { agent } of survey.responses) agents.add(agent.name)
     const { clients } = judge(survey, yield* elapsed, [])
@@ -135,29 +124,20 @@ const conduct = Effect.fnUntraced(function* (
     survey = yield* send("run", { ...order, elapsedMs: yield* elapsed })
   }
   yield* send("stop", order)
-  return judge(
-    survey,
-    yield* elapsed,
-    obstaclesOf(survey, agents.union(new Set(survey.missing.map(({ agent }) => agent))))
-  )
+  return judge(survey, yield* elapsed, obstaclesOf(survey, agents.union(missingNames(survey))))
 })
+
+const missingNames = ({ missing }: Survey<DrillPart>): Set<string> => new Set(missing.map(({ agent }) => agent))
 
 const secondsText = (ms: number | null): string => (ms === null ? "-" : `${(ms / 1_000).toFixed(1)} s`)
 
 export const verdictText = ({ verdict, pauseMs, advice, clients }: Verdict): string => {
-  const rows = clients
-    .slice(0, drillLimits.drillRowsShown)
-    .map((each) =>
-      [
-        each.clientId || "(no client id)",
-        each.host,
-        libraryText(each),
-        each.activity,
-        each.result === "moved" ? `moved to ${each.movedTo}` : each.result,
-        secondsText(each.pauseMs),
-        secondsText(each.waitedMs)
-      ].map(printable)
-    )
+  const rows = clients.slice(0, drillLimits.drillRowsShown).map((each) => {
+    const { clientId, host, activity, result, movedTo } = each
+    const outcome = result === "moved" ? `moved to ${movedTo}` : result
+    const times = [each.pauseMs, each.waitedMs].map(secondsText)
+    return [clientId || "(no client id)", host, libraryText(each), activity, outcome, ...times].map(printable)
+  })
   const table = textTable(["client id", "host", "library", "activity", "result", "pause", "timeout"], rows)
   const omitted = clients.length > rows.length ? [`and ${clients.length - rows.length} more (--json shows them)`] : []
   return `\n${linesText(

@@ -53,10 +53,8 @@ export const judge = (
   obstacles: ReadonlyArray<string>
 ): Verdict => {
   const parts = responses.map(({ result }) => result)
-  const byClient = Map.groupBy(
-    parts.flatMap(({ observations }) => observations),
-    (row) => `${row.host} ${row.clientId}`
-  )
+  const observations = parts.flatMap((part) => part.observations)
+  const byClient = Map.groupBy(observations, (row) => `${row.host} ${row.clientId}`)
   const rankOf = ({ result, pauseMs }: ClientOutcome): number => (result === "moved" ? pauseMs! : Number.MAX_VALUE)
   const clients = [...byClient.values()]
     .flatMap((rows) => outcomesOf(rows, elapsedMs))
@@ -69,16 +67,13 @@ export const judge = (
     ...problemIf(has("stalled"), "a client moved, and then stopped"),
     ...problemIf(pinned.length > 0, `no other region can serve the pinned topics ${pinned.join(", ")}`)
   ]
-  const tableGaps = problemIf(
-    parts.some(({ isComplete }) => !isComplete),
-    "an agent had too many clients to observe all"
-  )
+  const isTableFull = parts.some(({ isComplete }) => !isComplete)
   const gaps = [
     ...problemIf(clients.length === 0, "no selected client used the region"),
     ...problemIf(has("not observed"), "a client sent too little to show whether it moves")
   ]
   // A drill that was cut short or not fully observed proves no failure either.
-  const doubts = [...obstacles, ...tableGaps]
+  const doubts = [...obstacles, ...problemIf(isTableFull, "an agent had too many clients to observe all")]
   const problems = doubts.length > 0 ? doubts : [...failures, ...gaps]
   const verdict =
     problems.length === 0 ? "passed" : doubts.length === 0 && failures.length > 0 ? "failed" : "inconclusive"
@@ -102,15 +97,9 @@ const outcomesOf = (rows: ReadonlyArray<Observation>, elapsedMs: number): Readon
     waitedMs: waits.length === 0 ? null : Math.max(...waits),
     hasReachedOtherRegion: rows.some(({ firstServedAtMs }) => firstServedAtMs !== undefined)
   }
-  return Array.from(used, (activity) => ({
-    ...client,
-    activity,
-    ...resultOf(
-      rows.filter((row) => row.activity === activity),
-      elapsedMs,
-      rows.some(({ heldAtMs }) => heldAtMs !== undefined)
-    )
-  }))
+  const wasBlocked = rows.some(({ heldAtMs }) => heldAtMs !== undefined)
+  const rowsOf = (activity: Activity) => rows.filter((row) => row.activity === activity)
+  return Array.from(used, (activity) => ({ ...client, activity, ...resultOf(rowsOf(activity), elapsedMs, wasBlocked) }))
 }
 
 const resultOf = (
