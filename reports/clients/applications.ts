@@ -14,6 +14,7 @@ import { type Refusal } from "#core/model/client-libraries.ts"
 import { ANONYMOUS } from "#core/security/rules/principal.ts"
 import { sumOfTraffic } from "#reports/status/overview/overview.ts"
 import { type Shortened } from "#core/model/collections/shortened.ts"
+import { sumOf } from "#core/model/collections/sum-of.ts"
 import { roundRate } from "#core/model/text/formatting.ts"
 import { type Application, type ClientGroup, type ClientList, type Names, needsAttention } from "./client-list.ts"
 import { defectsOf, describeDefect } from "./known-defects.ts"
@@ -118,19 +119,18 @@ export const buildList = <Row extends ClientGroup>(
 }
 
 const sumOfGroups = (same: ReadonlyArray<ClientGroup>): ClientGroup => {
-  const sum = (valueOf: (group: ClientGroup) => number): number => same.reduce((all, each) => all + valueOf(each), 0)
-  const responses = sum((each) => (each.produceLatencyMs === null ? 0 : each.produceRequestsPerSecond))
-  const totalMs = sum((each) => (each.produceLatencyMs ?? 0) * each.produceRequestsPerSecond)
+  const responses = sumOf(same, (each) => (each.produceLatencyMs === null ? 0 : each.produceRequestsPerSecond))
+  const totalMs = sumOf(same, (each) => (each.produceLatencyMs ?? 0) * each.produceRequestsPerSecond)
   const { library, version, region } = same[0]!
   return {
     library,
     isLibraryGuessed: same.some(({ isLibraryGuessed }) => isLibraryGuessed === true),
     version,
     region,
-    connections: sum(({ connections }) => connections),
+    connections: sumOf(same, ({ connections }) => connections),
     ...sumOfTraffic(same),
-    produceRequestsPerSecond: roundRate(sum(({ produceRequestsPerSecond }) => produceRequestsPerSecond)),
-    inlineBytesPerSecond: roundRate(sum(({ inlineBytesPerSecond = 0 }) => inlineBytesPerSecond)),
+    produceRequestsPerSecond: roundRate(sumOf(same, ({ produceRequestsPerSecond }) => produceRequestsPerSecond)),
+    inlineBytesPerSecond: roundRate(sumOf(same, ({ inlineBytesPerSecond = 0 }) => inlineBytesPerSecond)),
     produceLatencyMs: responses === 0 ? null : roundRate(totalMs / responses),
     limit: same.find(({ limit }) => limit !== null)?.limit ?? null,
     hasUnknownZone: same.some(({ hasUnknownZone }) => hasUnknownZone === true),

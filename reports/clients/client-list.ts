@@ -82,11 +82,7 @@ export const needsAttention = (group: ClientGroup): boolean => findingsText(grou
 export const UNKNOWN_ZONE_ADVICE =
   "zone=NAME in the client id is not a zone of the region, so the client uses agents of all zones: write a zone of the topology"
 
-export const libraryText = ({
-  library,
-  isLibraryGuessed,
-  version = ""
-}: Library & { readonly version?: string }): string =>
+export const libraryText = ({ library, isLibraryGuessed, version = "" }: Library & { version?: string }): string =>
   `${library || "unknown"} ${isLibraryGuessed === true ? "(guessed)" : version}`.trimEnd()
 
 export const REFUSAL_ADVICE =

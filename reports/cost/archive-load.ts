@@ -38,13 +38,9 @@ export const archiveLoadOf = ({ home, bucketSets }: Topology, log: LogLoad): Loa
     putBytes: bytes,
     getBytes: 0
   }
-  const buckets = bytes > 0 ? bucketSets.get(QUORUM_SET)!.buckets : []
-  return {
-    buckets: buckets.map((bucket) => ({ ...requests, bucket, agentRegion: home })),
-    producedBytes: 0,
-    segmentBytes: 0,
-    betweenZones: []
-  }
+  const names = bytes > 0 ? bucketSets.get(QUORUM_SET)!.buckets : []
+  const buckets = names.map((bucket) => ({ ...requests, bucket, agentRegion: home }))
+  return { buckets, producedBytes: 0, segmentBytes: 0, betweenZones: [] }
 }
 
 /** Follows replication/archive/pace.ts. */

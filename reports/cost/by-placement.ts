@@ -22,10 +22,10 @@ import { placementCheckOf } from "#regions/placement-check.ts"
 import { agentRegions } from "#regions/topology/agent-regions.ts"
 import { type Topology } from "#regions/topology/topology.ts"
 import { archiveLoadOf, runsPerSecond } from "./archive-load.ts"
-import { addArchive, type Load } from "./cost-model.ts"
+import { addArchive, type Load, type Cost } from "./cost-model.ts"
 import { type Basis, type CostReport, estimateMeasured, estimatePlanned, priceLoad } from "./estimate.ts"
 import { type Measured, type PlacedWrites } from "./measured-load.ts"
-import { NO_REQUESTS } from "./planned-load.ts"
+import { writeLoad } from "./planned-load.ts"
 
 export interface PlacementCost {
   readonly placement: string
@@ -53,33 +53,34 @@ const INLINE_NOTE =
 const CEILING_NOTE = `this load needs a higher ${INLINE_CEILING_CONFIG} than the default, or a part of it goes to segments`
 const LOCAL_NOTE = "all agents and consumers of a local topic are in its region: clients elsewhere add transfer"
 
-export const planByPlacement = ({ options, topology, prices }: Basis): OrProblem<PlacedReport> => {
+export const planByPlacement = (basis: Basis): OrProblem<PlacedReport> => {
+  const { options, topology, prices } = basis
+  const isInline = options.inline === true
   const chosen = chosenPlacement(topology, options.placement)
   if (typeof chosen === "string") return chosen
-  const plan = (placement: TopicPlacement) => {
-    const basis = { options: { ...options, inline: false }, topology, prices }
-    return withArchive(basis, estimatePlanned(basis.options, topologyOfPlacement(topology, placement)!, prices))
-  }
-  const whole = { options, topology, prices }
-  const report = options.inline === true ? withArchive(whole, planInline(whole, chosen)) : plan(chosen)
+  const inSegments = { ...basis, options: { ...options, inline: false } }
+  const plan = (placement: TopicPlacement) =>
+    withArchive(inSegments, estimatePlanned(inSegments.options, topologyOfPlacement(topology, placement)!, prices))
+  const report = isInline ? withArchive(basis, planInline(basis, chosen)) : plan(chosen)
   if (typeof report === "string") return report
   const placements = possiblePlacements(topology).flatMap((placement): ReadonlyArray<PlacementCost> => {
     const other = plan(placement)
     return typeof other === "string" ? [] : [costOf(placementText(placement), other)]
   })
-  const inline = options.inline === true ? [costOf(INLINE, report)] : []
-  const warnings = chosen.kind === "local" ? [...report.warnings, LOCAL_NOTE] : report.warnings
   const fanout = options.consumersFanout ?? agentRegions(topologyOfPlacement(topology, chosen)!.regions).length
   return {
     ...report,
-    warnings,
+    warnings: chosen.kind === "local" ? [...report.warnings, LOCAL_NOTE] : report.warnings,
     consumedBytesPerSecond: report.producedBytesPerSecond * fanout,
-    placement: options.inline === true ? INLINE : placementText(chosen),
-    placements: [...placements, ...inline],
-    blockedPerHour:
-      options.inline === true ? undefined : blockedDollarsPerHour({ options, topology, prices }, chosen, report)
+    placement: isInline ? INLINE : placementText(chosen),
+    placements: isInline ? [...placements, costOf(INLINE, report)] : placements,
+    blockedPerHour: isInline ? undefined : blockedDollarsPerHour(basis, chosen, report)
   }
 }
+
+/** Prices a part of the load. Gateways cost the same whichever parts use them, so no part is charged for them. */
+const pricePart = (basis: Basis, load: Load, merges = 0): Cost =>
+  priceLoad({ ...basis, options: { ...basis.options, betweenRegions: "direct" } }, load, merges)
 
 /** The archive is priced on the whole topology, because it is in all regions even if the topics are pinned to one. */
 const withArchive = (basis: Basis, report: OrProblem<CostReport>): OrProblem<CostReport> => {
@@ -88,8 +89,7 @@ const withArchive = (basis: Basis, report: OrProblem<CostReport>): OrProblem<Cos
   const runs = runsPerSecond(segments, bytes, basis.options.partitions)
   const log =
     basis.options.inline === true ? { segments: 0, runs, inlineBytes: bytes } : { segments, runs, inlineBytes: 0 }
-  const options = { ...basis.options, betweenRegions: "direct" } as const
-  const { perHour } = priceLoad({ ...basis, options }, archiveLoadOf(basis.topology, log), 0)
+  const { perHour } = pricePart(basis, archiveLoadOf(basis.topology, log))
   // The archive's rows are deleted within minutes, and its index is tiny beside the records.
   return { ...report, cost: addArchive(cost, { ...perHour, storage: 0 }) }
 }
@@ -130,8 +130,7 @@ const blockedDollarsPerHour = (basis: Basis, placement: TopicPlacement, report: 
   const topology = topologyOfPlacement(basis.topology, placement)!
   const region = agentRegions(topology.regions)[0]!
   const load = loadOfWrites(topology, [{ placement, region, segments: early + packs, bytes: 0 }])
-  const options = { ...basis.options, betweenRegions: "direct" } as const
-  return priceLoad({ ...basis, options, topology }, { ...load, inline: [{ region, bytes }] }, 0).totalPerHour
+  return pricePart({ ...basis, topology }, { ...load, inline: [{ region, bytes }] }).totalPerHour
 }
 
 export const measureByPlacement = (measured: Measured, basis: Basis): OrProblem<PlacedReport> => {
@@ -143,9 +142,7 @@ export const measureByPlacement = (measured: Measured, basis: Basis): OrProblem<
     const topology = topologyOfPlacement(basis.topology, writes[0]!.placement)
     if (topology === undefined) return []
     const load = loadOfWrites(topology, writes)
-    // Gateways cost the same whichever placements use them, so no placement is charged for them.
-    const options = { ...basis.options, betweenRegions: "direct" } as const
-    const { totalPerHour } = priceLoad({ ...basis, options, topology }, load, report.merges)
+    const { totalPerHour } = pricePart({ ...basis, topology }, load, report.merges)
     return [{ placement, bytesPerSecond: load.segmentBytes, dollarsPerHour: totalPerHour }]
   })
   return { ...report, placement: undefined, placements, consumedBytesPerSecond: measured.consumedBytes }
@@ -188,8 +185,8 @@ const topologyOfPlacement = (topology: Topology, placement: TopicPlacement): Top
 /** Returns the load of writing these segments to each bucket of the topology's set `quorum`. */
 const loadOfWrites = ({ bucketSets }: Topology, writes: ReadonlyArray<PlacedWrites>): Load => {
   const bytes = writes.reduce((sum, each) => sum + each.bytes, 0)
-  const buckets = writes.flatMap(({ region: agentRegion, segments: puts, bytes: putBytes }) =>
-    bucketSets.get(QUORUM_SET)!.buckets.map((bucket) => ({ ...NO_REQUESTS, bucket, agentRegion, puts, putBytes }))
+  const buckets = writes.flatMap((each) =>
+    bucketSets.get(QUORUM_SET)!.buckets.map((bucket) => writeLoad(bucket, each.region, each.segments, each.bytes))
   )
   return { buckets, producedBytes: bytes, segmentBytes: bytes, betweenZones: [] }
 }

@@ -7,6 +7,7 @@
  * the bucket. Transfer between an agent and a bucket of its own region is free, whichever zones they are in.
  */
 import { GiB } from "#core/model/byte-units.ts"
+import { sumOf } from "#core/model/collections/sum-of.ts"
 import { type Topology } from "#regions/topology/topology.ts"
 import { type PriceKind, priceKindOf, type PriceTable, type Prices } from "./prices.ts"
 
@@ -139,32 +140,23 @@ export const requestDollars = (
 
 export const computeCost = (load: Load, basis: CostBasis): Cost => {
   const buckets = basis.buckets.map((bucket) => bucketCost(bucket, load, basis))
-  const betweenZonesPerHour = load.betweenZones.reduce(
-    (sum, { region, bytes }) => sum + (bytes / GiB) * SECONDS_PER_HOUR * pricesOfRegion(region, basis).otherZone,
-    0
+  const betweenZonesPerHour = sumOf(
+    load.betweenZones,
+    ({ region, bytes }) => (bytes / GiB) * SECONDS_PER_HOUR * pricesOfRegion(region, basis).otherZone
   )
   const betweenRegionsPerHour = wayDollarsPerHour(load, basis)
-  const inlinePerHour = (load.inline ?? []).reduce(
-    (sum, { region, bytes }) =>
-      sum +
-      bytes *
-        SECONDS_PER_HOUR *
-        inlineDollarsPerByte(basis.betweenRegions?.regions ?? [], pricesOfRegion(region, basis)),
-    0
+  const inlinePriceIn = (region: string): number =>
+    inlineDollarsPerByte(basis.betweenRegions?.regions ?? [], pricesOfRegion(region, basis))
+  const inlinePerHour = sumOf(
+    load.inline ?? [],
+    ({ region, bytes }) => bytes * SECONDS_PER_HOUR * inlinePriceIn(region)
   )
   const network = { ...NOTHING, transfer: betweenZonesPerHour + betweenRegionsPerHour + inlinePerHour }
   const perHour = buckets.reduce<Dollars>((sum, bucket) => plus(sum, bucket.perHour), network)
   const totalPerHour = total(perHour)
   const producedGib = (load.producedBytes / GiB) * SECONDS_PER_HOUR
-  return {
-    buckets,
-    betweenZonesPerHour,
-    betweenRegionsPerHour,
-    inlinePerHour,
-    perHour,
-    totalPerHour,
-    perGibProduced: producedGib > 0 ? totalPerHour / producedGib : undefined
-  }
+  const perGibProduced = producedGib > 0 ? totalPerHour / producedGib : undefined
+  return { buckets, betweenZonesPerHour, betweenRegionsPerHour, inlinePerHour, perHour, totalPerHour, perGibProduced }
 }
 
 export const addArchive = (cost: Cost, archive: Dollars): Cost => {
@@ -191,7 +183,7 @@ export const inlineDollarsPerByte = (
   return (crossings * agent.otherRegion) / GiB
 }
 
-export const total = (dollars: Dollars): number => COST_KINDS.reduce((sum, kind) => sum + dollars[kind], 0)
+export const total = (dollars: Dollars): number => sumOf(COST_KINDS, (kind) => dollars[kind])
 
 /**
  * Returns the hourly cost of NAT gateways or endpoints. NAT gateways are in the agents' region, and carry all traffic
@@ -229,10 +221,8 @@ const bucketCost = (bucket: PricedBucket, load: Load, basis: CostBasis): BucketC
     if (from.bucket !== bucket.name) continue
     for (const field of Object.keys(requests) as ReadonlyArray<keyof Requests>) requests[field] += from[field]
     const agent = pricesOfRegion(from.agentRegion, basis)
-    perSecond = plus(
-      perSecond,
-      requestDollars(from, { bucket: prices, agent, isSameRegion: from.agentRegion === bucket.region })
-    )
+    const isSameRegion = from.agentRegion === bucket.region
+    perSecond = plus(perSecond, requestDollars(from, { bucket: prices, agent, isSameRegion }))
   }
   const storedBytes = storedBytesOf(bucket, requests.putBytes, load, basis)
   const storage = ((storedBytes / GiB) * prices.storage) / HOURS_PER_MONTH

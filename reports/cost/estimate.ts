@@ -5,7 +5,7 @@
 import { MiB } from "#core/model/byte-units.ts"
 import { limits } from "#core/model/limits.ts"
 import { QUORUM_SET } from "#core/model/topic-placement.ts"
-import { durationText } from "#core/model/text/formatting.ts"
+import { durationText, plural } from "#core/model/text/formatting.ts"
 import { agentRegions, hasAgents } from "#regions/topology/agent-regions.ts"
 import { type Topology, type TopologyBucketSet } from "#regions/topology/topology.ts"
 import { isRetainedTooBriefly } from "#replication/rewrite/merge/merge-backlog.ts"
@@ -79,10 +79,8 @@ export interface Basis {
 }
 
 /** Returns an error message if the measured agents do not use this topology. */
-export const estimateMeasured = (
-  { load, agents, unseen }: Measured,
-  { options, topology, prices }: Basis
-): OrProblem<CostReport> => {
+export const estimateMeasured = ({ load, agents, unseen }: Measured, basis: Basis): OrProblem<CostReport> => {
+  const { options, topology } = basis
   const known = topology.buckets.map(({ name }) => name)
   const stranger = load.buckets.find(({ bucket }) => !known.includes(bucket))
   if (stranger !== undefined) {
@@ -90,25 +88,22 @@ export const estimateMeasured = (
   }
   const running = [...agents, ...unseen]
   const silent = agentRegions(topology.regions).filter((name) => !running.some(({ region }) => region === name))
+  const { share: merges, notes } = mergedShareOf(basis, load.producedBytes, running)
   const warnings = [
     ...unseen.map(
       ({ region, alive, queried }) =>
-        `${region} has ${alive} ${alive === 1 ? "agent" : "agents"} and ${queried} ${queried === 1 ? "was" : "were"} queried, so the load of the others is missing: list all of them in --from`
+        `${region} has ${plural(alive, "agent")} and ${queried} ${queried === 1 ? "was" : "were"} queried, so the load of the others is missing: list all of them in --from`
     ),
     ...silent.map((name) => `no agent of ${name} was queried: if the region has agents, their load is missing`),
     ...movesWarnings(load, topology.bucketSets.get(QUORUM_SET)!),
-    ...(isMerged(options, topology)
-      ? [
-          "merge requests are priced as measured, but they come in bursts that are minutes apart: measure for longer (--for)"
-        ]
-      : [])
+    ...(isMerged(options, topology) ? [MERGE_BURSTS] : []),
+    ...notes
   ]
-  const { share, notes } = mergedShareOf({ options, topology }, load.producedBytes, running)
-  return estimate(
-    { options, topology, prices },
-    { basis: `measured for ${options.seconds} s`, load, agents, merges: share, warnings: [...warnings, ...notes] }
-  )
+  return estimate(basis, { basis: `measured for ${options.seconds} s`, load, agents, merges, warnings })
 }
+
+const MERGE_BURSTS =
+  "merge requests are priced as measured, but they come in bursts that are minutes apart: measure for longer (--for)"
 
 /**
  * Segments move minutes after they are written, so a short measurement may see more or fewer moves than the average.
@@ -118,9 +113,7 @@ const movesWarnings = (load: Load, { moves }: TopologyBucketSet): ReadonlyArray<
     const moved = load.buckets.reduce((sum, { bucket, putBytes }) => (bucket === target ? sum + putBytes : sum), 0)
     if (Math.abs(moved - load.segmentBytes) <= load.segmentBytes * MOVES_DIFFER) return []
     const rates = `${mibOf(moved)} MiB/s moved to ${target} during the measurement, and ${mibOf(load.segmentBytes)} MiB/s were written`
-    return [
-      `${rates}: tiering requests are priced as measured, but segments move in batches about 12 minutes after they are written: measure later, or for longer (--for)`
-    ]
+    return `${rates}: tiering requests are priced as measured, but segments move in batches about 12 minutes after they are written: measure later, or for longer (--for)`
   })
 
 /** The tolerated difference between moved and written bytes, as a fraction of the written bytes. */
@@ -139,17 +132,16 @@ export const estimatePlanned = (
   const agentCount = options.agents ?? regions.length
   const producedBytesPerSecond = options.produceMibPerSecond! * MiB
   const policy = policyOf(options, topology)
-  const agent = {
-    segments: segmentsPerSecond(producedBytesPerSecond / agentCount, policy),
-    bytes: producedBytesPerSecond / agentCount
-  }
+  const agentBytes = producedBytesPerSecond / agentCount
+  const agent = { segments: segmentsPerSecond(agentBytes, policy), bytes: agentBytes }
   if (!Number.isFinite(agent.segments)) {
     return (
       `flush.interval.ms is 0 and there is no put.budget.per.second in the topology, so how often agents write ` +
       "depends on their buckets: give --flush-interval"
     )
   }
-  const { share, notes } = mergedShareOf({ options, topology }, producedBytesPerSecond, [])
+  const basis = { options, topology, prices }
+  const { share, notes } = mergedShareOf(basis, producedBytesPerSecond, [])
   const merging = mergeLoadOf(topology.settings, {
     bytesPerSecond: producedBytesPerSecond,
     segmentsPerSecond: agentCount * agent.segments,
@@ -167,17 +159,14 @@ export const estimatePlanned = (
     policy,
     merging
   })
-  return estimate(
-    { options, topology, prices },
-    {
-      basis: `planned, with flush.interval.ms ${policy.flushIntervalMs}`,
-      load:
-        options.inline === true ? { ...load, inline: [{ region: regions[0]!, bytes: producedBytesPerSecond }] } : load,
-      agents: Array.from({ length: agentCount }, () => agent),
-      merges: merging === undefined ? 0 : merging.bytes / producedBytesPerSecond,
-      warnings: notes
-    }
-  )
+  const inline = [{ region: regions[0]!, bytes: producedBytesPerSecond }]
+  return estimate(basis, {
+    basis: `planned, with flush.interval.ms ${policy.flushIntervalMs}`,
+    load: options.inline === true ? { ...load, inline } : load,
+    agents: Array.from({ length: agentCount }, () => agent),
+    merges: merging === undefined ? 0 : merging.bytes / producedBytesPerSecond,
+    warnings: notes
+  })
 }
 
 interface Workload extends Pick<CostReport, "basis" | "warnings" | "merges"> {
@@ -191,7 +180,7 @@ const estimate = (
 ): CostReport => {
   const policy = policyOf(options, topology)
   const { retentionHours } = options
-  const moves = costedMoves(topology.bucketSets.get(QUORUM_SET)!)
+  const moves = costedMoves(topology)
   const longerMs = longerIntervalMs(policy.flushIntervalMs)
   const cost = priceLoad({ options, topology, prices }, load, merges)
   const buckets = cost.buckets.map(({ bucket }) => bucket)
@@ -204,11 +193,7 @@ const estimate = (
       storageNote(options, topology),
       ...deletedNotes(buckets, prices),
       ...wayNotes(options.betweenRegions, buckets),
-      ...(moves === undefined
-        ? []
-        : [
-            `segments stay in ${moves.from.join(", ")} for ${Math.round(moves.holdHours * 60)} min, and in ${moves.to.join(", ")} after that`
-          ])
+      ...(moves === undefined ? [] : [tieringNote(moves)])
     ],
     cost,
     producedBytesPerSecond: load.producedBytes,
@@ -234,7 +219,7 @@ export const priceLoad = ({ options, topology, prices }: Basis, load: Load, merg
     retentionHours: options.retentionHours,
     merges,
     gcDelayHours: topology.settings.freeDelayMs / MS_PER_HOUR,
-    moves: costedMoves(topology.bucketSets.get(QUORUM_SET)!),
+    moves: costedMoves(topology),
     betweenRegions: { way: options.betweenRegions, regions }
   })
 }
@@ -244,7 +229,7 @@ const isMerged = ({ retentionHours }: CostOptions, { settings: { mergeDelayMs } 
 
 /** Returns the share of the produced bytes that are merged, and notes about regions without agents. */
 const mergedShareOf = (
-  { options, topology }: Omit<Basis, "prices">,
+  { options, topology }: Basis,
   producedBytesPerSecond: number,
   agents: ReadonlyArray<{ readonly region: string }>
 ): { readonly share: number; readonly notes: ReadonlyArray<string> } => {
@@ -267,43 +252,37 @@ const storageNote = (options: CostOptions, topology: Topology): string => {
   )
 }
 
+const tieringNote = ({ from, to, holdHours }: CostedMoves): string =>
+  `segments stay in ${from.join(", ")} for ${Math.round(holdHours * 60)} min, and in ${to.join(", ")} after that`
+
+const AZURE_NOTE =
+  "Azure's buckets have no IPv6 address: agents in private subnets reach them through NAT, which only the whole bill includes"
+const ENDPOINTS_NOTE =
+  "endpoints reach only buckets in the agents' own cloud: the route to other clouds is not included"
+
 const wayNotes = (way: BetweenRegions["way"], buckets: ReadonlyArray<PricedBucket>): ReadonlyArray<string> => {
   const clouds = new Set(buckets.map(({ kind }) => LIST_PRICES[kind].cloud))
   if (way === "nat" || !clouds.has("aws")) return []
-  if (way === "direct") {
-    return clouds.has("azure")
-      ? [
-          "Azure's buckets have no IPv6 address: agents in private subnets reach them through NAT, which only the whole bill includes"
-        ]
-      : []
-  }
-  return clouds.size > 1
-    ? ["endpoints reach only buckets in the agents' own cloud: the route to other clouds is not included"]
-    : []
+  if (way === "direct") return clouds.has("azure") ? [AZURE_NOTE] : []
+  return clouds.size > 1 ? [ENDPOINTS_NOTE] : []
 }
 
 const deletedNotes = (buckets: ReadonlyArray<PricedBucket>, prices: PriceTable): ReadonlyArray<string> =>
   [...new Set(buckets.map(({ kind }) => kind))].flatMap((kind) => {
     const { deletedDays } = prices[kind]
-    return deletedDays === 0
-      ? []
-      : [
-          `${kind} retains and bills deleted objects for ${deletedDays} days, which is included in storage: \`meridian buckets check\` shows whether your bucket does, and \`"deletedDays"\` in --prices changes the assumption`
-        ]
+    if (deletedDays === 0) return []
+    return `${kind} retains and bills deleted objects for ${deletedDays} days, which is included in storage: \`meridian buckets check\` shows whether your bucket does, and \`"deletedDays"\` in --prices changes the assumption`
   })
 
 /**
  * Returns the tiering inputs of the cost model. `holdHours` includes the delay between copying a segment and deleting
  * it from its original buckets.
  */
-const costedMoves = ({ buckets, moves }: TopologyBucketSet): CostedMoves | undefined =>
-  moves === undefined
-    ? undefined
-    : {
-        from: buckets,
-        to: moves.to,
-        holdHours: (moves.holdMs + limits.zoneGraceMs + limits.zoneCheckMs) / MS_PER_HOUR
-      }
+const costedMoves = ({ bucketSets }: Topology): CostedMoves | undefined => {
+  const { buckets: from, moves } = bucketSets.get(QUORUM_SET)!
+  const graceMs = limits.zoneGraceMs + limits.zoneCheckMs
+  return moves && { from, to: moves.to, holdHours: (moves.holdMs + graceMs) / MS_PER_HOUR }
+}
 
 const MS_PER_HOUR = 3_600_000
 

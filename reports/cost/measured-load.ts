@@ -2,6 +2,7 @@
  * Derives the load of running agents from two readings of their /metrics [pure], by dividing the growth of each counter by the time
  * between the readings. A counter that has decreased means that its agent restarted, and the measurement then fails.
  */
+import { sumOf } from "#core/model/collections/sum-of.ts"
 import { type OrProblem } from "#core/model/problem.ts"
 import { ASYNC_PLACEMENT, QUORUM_PLACEMENT, type TopicPlacement } from "#core/model/topic-placement.ts"
 import { type BucketLoad, type Load } from "./cost-model.ts"
@@ -62,24 +63,19 @@ export const computeLoad = (before: ReadonlyArray<Reading>, after: ReadonlyArray
     const { agent: name, region } = reading.samples.find((sample) => sample.name === "meridian_ready")?.labels ?? {}
     if (name === undefined || region === undefined) return `${reading.url} responds, but not with an agent's metrics`
     if (difference.hasShrunk) return `the agent ${name} restarted during the measurement: measure again`
-    const twice = agents.find((other) => other.name === name)
-    if (twice !== undefined) return `the agent ${name} was reached at two addresses: remove ${reading.url} from --from`
+    if (agents.some((other) => other.name === name))
+      return `the agent ${name} was reached at two addresses: remove ${reading.url} from --from`
     buckets.push(...bucketLoads(difference, region))
     producedBytes += difference.sum("meridian_produce_bytes_total")
     consumedBytes += difference.sum("meridian_fetch_bytes_total")
-    betweenZones.push({
-      region,
-      bytes: difference.sum("meridian_block_bytes_read_total", { from: "agent_other_zone" })
-    })
+    const otherZone = difference.sum("meridian_block_bytes_read_total", { from: "agent_other_zone" })
+    betweenZones.push({ region, bytes: otherZone })
     inline.push({ region, bytes: difference.sum("meridian_inline_bytes_total") })
-    agents.push({
-      name,
-      region,
-      segments: difference.sum("meridian_segments_written_total"),
-      bytes: difference.sum("meridian_segment_bytes_sum")
-    })
+    const segments = difference.sum("meridian_segments_written_total")
+    agents.push({ name, region, segments, bytes: difference.sum("meridian_segment_bytes_sum") })
     placements.push(...placedWrites(difference, agents.at(-1)!))
-    for (const [place, count] of agentCountsOf(reading)) alive.set(place, Math.max(count, alive.get(place) ?? 0))
+    for (const { labels, value } of reading.samples.filter((sample) => sample.name === "meridian_members"))
+      alive.set(labels["member_region"]!, Math.max(value, alive.get(labels["member_region"]!) ?? 0))
   }
   const unseen = [...alive].flatMap(([region, count]) => {
     const queried = agents.filter((agent) => agent.region === region).length
@@ -103,12 +99,6 @@ const placedWrites = (difference: Difference, all: Measured["agents"][number]): 
   const others = [writesOf(ASYNC_PLACEMENT), writesOf({ kind: "local", region })]
   const rest = (field: keyof AgentWrites): number => all[field] - others.reduce((sum, each) => sum + each[field], 0)
   return [{ placement: QUORUM_PLACEMENT, region, segments: rest("segments"), bytes: rest("bytes") }, ...others]
-}
-
-/** Returns the number of agents by region. */
-const agentCountsOf = ({ samples }: Reading): ReadonlyArray<readonly [string, number]> => {
-  const members = samples.filter(({ name }) => name === "meridian_members")
-  return members.map(({ labels, value }) => [labels["member_region"]!, value])
 }
 
 const bucketLoads = (difference: Difference, agentRegion: string): ReadonlyArray<BucketLoad> => {
@@ -145,11 +135,8 @@ class Difference {
   }
 
   sum(name: string, labels: Readonly<Record<string, string>> = {}): number {
-    return this.#rates
-      .filter(
-        (rate) => rate.name === name && Object.entries(labels).every(([key, value]) => rate.labels[key] === value)
-      )
-      .reduce((sum, { value }) => sum + value, 0)
+    const hasLabels = (rate: Sample) => Object.entries(labels).every(([key, value]) => rate.labels[key] === value)
+    return sumOf(this.#rates, (rate) => (rate.name === name && hasLabels(rate) ? rate.value : 0))
   }
 
   labels(name: string, label: string): ReadonlyArray<string> {

@@ -60,10 +60,7 @@ export const observeCost = Effect.fnUntraced(function* (
         },
         { bucket: LIST_PRICES[bucket.kind], agent, isSameRegion: bucket.region === region }
       )[kind]
-    return REQUEST_KINDS.map((kind) => ({
-      attributes: { bucket: bucket.name, kind },
-      dollars: () => dollarsOf(kind)
-    }))
+    return REQUEST_KINDS.map((kind) => ({ attributes: { bucket: bucket.name, kind }, dollars: () => dollarsOf(kind) }))
   })
   const inline = {
     attributes: { bucket: "", kind: "inline" },
@@ -71,12 +68,8 @@ export const observeCost = Effect.fnUntraced(function* (
   }
   const series = [...ofBuckets, inline]
   const window = new RateWindow(costLimits.costWindowMs / costLimits.costSampleMs + 1)
-  const sample = Effect.map(monotonicMs, (nowMs) =>
-    window.addValues(
-      nowMs,
-      series.map(({ dollars }) => dollars())
-    )
-  )
+  const readDollars = (): Array<number> => series.map(({ dollars }) => dollars())
+  const sample = Effect.map(monotonicMs, (nowMs) => window.addValues(nowMs, readDollars()))
   yield* startBackgroundTask({ work: sample, pauseMs: costLimits.costSampleMs })
   yield* observe("meridian_cost_dollars", () =>
     series.map(({ attributes, dollars }) => ({ value: dollars(), attributes }))

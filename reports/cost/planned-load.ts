@@ -12,6 +12,7 @@
  * - Merging follows the merge planner's own rules for groups and plans. The partitions are equally busy. Outputs have
  *   the smallest size that a busy cluster writes, so the number of PUTs is an upper bound.
  */
+import { sumOf } from "#core/model/collections/sum-of.ts"
 import { regularSegmentsPerSecond } from "#core/produce/flush-policy.ts"
 import { limits } from "#core/model/limits.ts"
 import { isRetainedTooBriefly } from "#replication/rewrite/merge/merge-backlog.ts"
@@ -51,35 +52,37 @@ export const segmentsPerSecond = (bytesPerSecond: number, policy: FlushPolicy): 
   return Math.max(regularSegmentsPerSecond(policy), bytesPerSecond / policy.segmentBytes)
 }
 
+/** Returns how many of `total` agents one of `parts` gets. If they do not divide evenly, the first parts get one more. */
+export const evenShare = (total: number, parts: number, index: number): number => Math.ceil((total - index) / parts)
+
 export const plannedLoad = (plan: Plan): Load => {
-  const { agents, regions, producedBytesPerSecond } = plan
-  const agentBytes = producedBytesPerSecond / agents
+  const { agents, regions, producedBytesPerSecond: bytes } = plan
+  const agentBytes = bytes / agents
   const agentSegments = segmentsPerSecond(agentBytes, plan.policy)
   const writes = regions.flatMap((agentRegion, index) => {
-    // If the agents do not divide evenly, the first regions get one more.
-    const count = Math.floor(agents / regions.length) + (index < agents % regions.length ? 1 : 0)
-    return plan.buckets.map(({ name }) => ({
-      ...NO_REQUESTS,
-      bucket: name,
-      agentRegion,
-      puts: count * agentSegments,
-      putBytes: count * agentBytes
-    }))
+    const count = evenShare(agents, regions.length, index)
+    return plan.buckets.map(({ name }) => writeLoad(name, agentRegion, count * agentSegments, count * agentBytes))
   })
-  return {
-    buckets: [
-      ...writes,
-      ...plannedReads(plan, agents * agentSegments),
-      ...(plan.movesTo ?? []).flatMap((target) => plannedMoves(plan, target, agents * agentSegments)),
-      ...(plan.merging === undefined ? [] : plannedMerges(plan, plan.merging))
-    ],
-    producedBytes: producedBytesPerSecond,
-    segmentBytes: producedBytesPerSecond,
-    betweenZones: []
-  }
+  const buckets = [
+    ...writes,
+    ...plannedReads(plan, agents * agentSegments),
+    ...(plan.movesTo ?? []).flatMap((target) => plannedMoves(plan, target, agents * agentSegments)),
+    ...(plan.merging === undefined ? [] : plannedMerges(plan, plan.merging))
+  ]
+  return { buckets, producedBytes: bytes, segmentBytes: bytes, betweenZones: [] }
 }
 
-export const NO_REQUESTS = { puts: 0, gets: 0, lists: 0, putBytes: 0, getBytes: 0 } as const
+const NO_REQUESTS = { puts: 0, gets: 0, lists: 0, putBytes: 0, getBytes: 0 } as const
+
+export const writeLoad = (bucket: string, agentRegion: string, puts: number, putBytes: number): BucketLoad => {
+  return { ...NO_REQUESTS, bucket, agentRegion, puts, putBytes }
+}
+
+/** Agents read from a bucket of their own region, if it has one. */
+const readLoad = ({ buckets }: Plan, agentRegion: string, gets: number, getBytes: number): BucketLoad => {
+  const { name: bucket } = buckets.find(({ region }) => region === agentRegion) ?? buckets[0]!
+  return { ...NO_REQUESTS, bucket, agentRegion, gets, getBytes }
+}
 
 /** Returns the blocks per second in the segments of all agents. */
 export const blocksPerSecond = (bytesPerSecond: number, allSegments: number): number =>
@@ -91,13 +94,7 @@ const plannedReads = (plan: Plan, allSegments: number): ReadonlyArray<BucketLoad
   // If `consumersFanout` is less than the number of regions, some regions have no consumers or read only part of the
   // data.
   const share = Math.min(1, plan.consumersFanout / plan.regions.length)
-  return plan.regions.map((agentRegion) => ({
-    ...NO_REQUESTS,
-    bucket: (plan.buckets.find(({ region }) => region === agentRegion) ?? plan.buckets[0]!).name,
-    agentRegion,
-    gets: blocks * share,
-    getBytes: plan.producedBytesPerSecond * share
-  }))
+  return plan.regions.map((region) => readLoad(plan, region, blocks * share, plan.producedBytesPerSecond * share))
 }
 
 /**
@@ -123,19 +120,9 @@ const plannedMoves = (plan: Plan, target: PlannedBucket, allSegments: number): R
 const plannedMerges = (plan: Plan, { bytes, gets, puts }: MergeLoad): ReadonlyArray<BucketLoad> => {
   const { regions, buckets, movesTo = [] } = plan
   const writerOf = ({ region }: PlannedBucket): string => (regions.includes(region) ? region : regions[0]!)
-  const reads = [...new Set(buckets.map(writerOf))].map((agentRegion) => {
-    const { name } = buckets.find(({ region }) => region === agentRegion) ?? buckets[0]!
-    return { ...NO_REQUESTS, bucket: name, agentRegion, gets, getBytes: bytes }
-  })
   return [
-    ...reads,
-    ...buckets.map((bucket) => ({
-      ...NO_REQUESTS,
-      bucket: bucket.name,
-      agentRegion: writerOf(bucket),
-      puts,
-      putBytes: bytes
-    })),
+    ...Array.from(new Set(buckets.map(writerOf)), (region) => readLoad(plan, region, gets, bytes)),
+    ...buckets.map((bucket) => writeLoad(bucket.name, writerOf(bucket), puts, bytes)),
     ...movesTo.flatMap((target) => plannedMoves({ ...plan, producedBytesPerSecond: bytes }, target, puts))
   ]
 }
@@ -159,12 +146,10 @@ export const longerIntervalMs = (flushIntervalMs: number): number =>
  */
 export const putsLeft = (agents: ReadonlyArray<AgentWrites>, policy: FlushPolicy, intervalMs: number): number => {
   const other = { ...policy, flushIntervalMs: intervalMs }
-  let now = 0
-  let then = 0
-  for (const { segments, bytes } of agents) {
-    now += segments
-    then += Math.min(segments, Math.max(regularSegmentsPerSecond(other), bytes / policy.segmentBytes))
-  }
+  const now = sumOf(agents, ({ segments }) => segments)
+  const then = sumOf(agents, ({ segments, bytes }) =>
+    Math.min(segments, Math.max(regularSegmentsPerSecond(other), bytes / policy.segmentBytes))
+  )
   return now === 0 ? 1 : then / now
 }
 
@@ -190,13 +175,9 @@ interface Produced {
 export const mergeLoadOf = (settings: MergeSettings, produced: Produced): MergeLoad | undefined => {
   const { bytesPerSecond, segmentsPerSecond, partitions, share } = produced
   if (bytesPerSecond * share === 0) return undefined
-  const { bytes, gets } =
-    partitions === undefined || share < 1
-      ? {
-          bytes: bytesPerSecond * share,
-          gets: Math.max(segmentsPerSecond, (bytesPerSecond * share) / rewriteLimits.mergeReadBytes)
-        }
-      : readsOf(settings, produced, partitions)
+  const merged = bytesPerSecond * share
+  const inOneMerge = { bytes: merged, gets: Math.max(segmentsPerSecond, merged / rewriteLimits.mergeReadBytes) }
+  const { bytes, gets } = partitions === undefined || share < 1 ? inOneMerge : readsOf(settings, produced, partitions)
   return { bytes, gets, puts: bytes / rewriteLimits.mergeRunBytes }
 }
 

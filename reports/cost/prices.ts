@@ -15,17 +15,8 @@ export const PRICE_KINDS = ["s3", "s3-express", "gcs", "azure", "local"] as cons
 /** The kinds of bucket location in a topology. `local` stands for directories and memory. */
 export type PriceKind = (typeof PRICE_KINDS)[number]
 
-const BUCKET_FIELDS = [
-  "put",
-  "get",
-  "list",
-  "upload",
-  "retrieval",
-  "storage",
-  "otherRegion",
-  "otherCloud",
-  "otherZone"
-] as const
+const STORE_FIELDS = ["put", "get", "list", "upload", "retrieval", "storage"] as const
+const BUCKET_FIELDS = [...STORE_FIELDS, "otherRegion", "otherCloud", "otherZone"] as const
 const PRICE_FIELDS = [...BUCKET_FIELDS, "endpoint", "endpointHour", "nat", "natHour"] as const
 export type PriceField = (typeof PRICE_FIELDS)[number]
 
@@ -150,19 +141,7 @@ export const LIST_PRICES: PriceTable = {
     source: "none",
     asOf: "always",
     toBeChecked: [],
-    put: 0,
-    get: 0,
-    list: 0,
-    upload: 0,
-    retrieval: 0,
-    storage: 0,
-    otherRegion: 0,
-    otherCloud: 0,
-    otherZone: 0,
-    endpoint: 0,
-    endpointHour: 0,
-    nat: 0,
-    natHour: 0,
+    ...(Object.fromEntries(PRICE_FIELDS.map((field) => [field, 0])) as Record<PriceField, number>),
     deletedDays: 0
   }
 }
@@ -177,59 +156,51 @@ export const SERVICES_KEY = "services"
  */
 export const parsePrices = (written: unknown): PriceTable | ReadonlyArray<Problem> => {
   if (!isObject(written)) {
-    return [
-      { path: "", message: `${showValue(written)} is not an object with prices: write { "s3": { "put": 0.005 } }` }
-    ]
+    const message = `${showValue(written)} is not an object with prices: write { "s3": { "put": 0.005 } }`
+    return [{ path: "", message }]
   }
   const problems: Array<Problem> = []
-  const table: Record<string, Prices> = { ...LIST_PRICES }
+  const table = { ...LIST_PRICES }
   for (const [kind, fields] of Object.entries(written)) {
     if (kind === SERVICES_KEY) continue
-    const listed = table[kind]
-    if (!PRICE_KINDS.some((known) => known === kind) || listed === undefined) {
-      problems.push({ path: kind, message: unknownNameText("kind of bucket", kind, [...PRICE_KINDS, SERVICES_KEY]) })
-    } else if (!isObject(fields)) {
-      problems.push({
-        path: kind,
-        message: `${showValue(fields)} is not an object with prices: write { "put": 0.005 }`
-      })
-    } else table[kind] = withFields(listed, fields, kind, problems)
+    const known = PRICE_KINDS.find((each) => each === kind)
+    const refuse = (message: string, path = kind): void => void problems.push({ path, message })
+    if (known === undefined) refuse(unknownNameText("kind of bucket", kind, [...PRICE_KINDS, SERVICES_KEY]))
+    else if (!isObject(fields)) refuse(`${showValue(fields)} is not an object with prices: write { "put": 0.005 }`)
+    else {
+      for (const [field, value] of Object.entries(fields)) {
+        const parsed = parseField(field, value)
+        if (typeof parsed === "string") refuse(parsed, `${kind}.${field}`)
+        else
+          table[known] = {
+            ...table[known],
+            ...parsed,
+            toBeChecked: table[known].toBeChecked.filter((each) => each !== field)
+          }
+      }
+    }
   }
-  return problems.length === 0 ? (table as unknown as PriceTable) : problems
+  return problems.length === 0 ? table : problems
 }
 
 const TEXT_FIELDS = ["title", "source", "asOf"] as const
 const DAYS_MAX = 36_500
 
-const withFields = (
-  listed: Prices,
-  fields: Readonly<Record<string, unknown>>,
-  kind: string,
-  problems: Array<Problem>
-): Prices => {
-  const given: Record<string, unknown> = {}
-  for (const [field, written] of Object.entries(fields)) {
-    const path = `${kind}.${field}`
-    const isDays = field === "deletedDays"
-    const isPrice = PRICE_FIELDS.some((known) => known === field)
-    const value = isDays ? numberOf(written) : written
-    if (isDays) {
-      if (typeof value === "number" && value >= 0 && value <= DAYS_MAX) given[field] = value
-      else problems.push({ path, message: `${showValue(value)} is not a valid number of days: write 0 to ${DAYS_MAX}` })
-    } else if (isPrice) {
-      const price = parsePrice(written)
-      if (typeof price === "number") given[field] = price
-      else problems.push({ path, message: price })
-    } else if (!TEXT_FIELDS.some((known) => known === field)) {
-      problems.push({
-        path,
-        message: unknownNameText("price", field, [...PRICE_FIELDS, "deletedDays", ...TEXT_FIELDS])
-      })
-    } else if (typeof value !== "string") {
-      problems.push({ path, message: `${showValue(value)} is not a string: write it in quotes` })
-    } else given[field] = value
+const parseField = (field: string, written: unknown): OrProblem<Partial<Prices>> => {
+  if (field === "deletedDays") {
+    const days = numberOf(written)
+    const isValid = typeof days === "number" && days >= 0 && days <= DAYS_MAX
+    return isValid ? { [field]: days } : `${showValue(days)} is not a valid number of days: write 0 to ${DAYS_MAX}`
   }
-  return { ...listed, ...given, toBeChecked: listed.toBeChecked.filter((field) => !(field in given)) }
+  if (PRICE_FIELDS.some((known) => known === field)) {
+    const price = parsePrice(written)
+    return typeof price === "string" ? price : { [field]: price }
+  }
+  if (!TEXT_FIELDS.some((known) => known === field))
+    return unknownNameText("price", field, [...PRICE_FIELDS, "deletedDays", ...TEXT_FIELDS])
+  return typeof written === "string"
+    ? { [field]: written }
+    : `${showValue(written)} is not a string: write it in quotes`
 }
 
 export const parsePrice = (written: unknown): OrProblem<number> => {

@@ -53,10 +53,7 @@ export const run = Effect.fnUntraced(function* (flags: CostFlags) {
   return yield* report(document, () => `${textReport(estimate)}\n${billsText(bills)}`)
 })
 
-export const billsOf = (
-  deployment: Deployment,
-  { compareKafka }: Pick<CostFlags, "compareKafka">
-): OrProblem<Bills> => {
+export const billsOf = (deployment: Deployment, { compareKafka }: Partial<CostFlags>): OrProblem<Bills> => {
   const whole = wholeBillOf(deployment)
   if (compareKafka !== true) return { deployment, whole, kafka: undefined }
   if (whole === undefined) return "--compare-kafka needs buckets in a cloud, but these have no price: add --price-as s3"
@@ -143,18 +140,17 @@ const measuredReport = Effect.fnUntraced(function* (flags: CostFlags, topology: 
   return measureByPlacement(yield* measure(urls, flags.seconds, token), { options: flags, topology, prices })
 })
 
-const readPrices = (file: string | undefined) =>
-  Effect.gen(function* () {
-    if (file === undefined) return { prices: LIST_PRICES, services: SERVICE_PRICES }
-    const text = yield* readTextFile(file, "--prices")
-    const written = parseYaml(text)
-    if ("problem" in written) return yield* invalid(`--prices ${file}: ${written.problem}`)
-    const table = parsePrices(written.value)
-    const { services, problems: serviceProblems } = parseServicePrices(written.value)
-    const problems = [...(Array.isArray(table) ? table : []), ...serviceProblems]
-    if (problems.length === 0) return { prices: table as PriceTable, services }
-    return yield* invalid(`--prices ${file}: ${problems.map(problemText).join("; ")}`)
-  })
+const readPrices = Effect.fnUntraced(function* (file: string | undefined) {
+  if (file === undefined) return { prices: LIST_PRICES, services: SERVICE_PRICES }
+  const text = yield* readTextFile(file, "--prices")
+  const written = parseYaml(text)
+  if ("problem" in written) return yield* invalid(`--prices ${file}: ${written.problem}`)
+  const table = parsePrices(written.value)
+  const { services, problems: serviceProblems } = parseServicePrices(written.value)
+  const problems = [...(Array.isArray(table) ? table : []), ...serviceProblems]
+  if (problems.length === 0) return { prices: table as PriceTable, services }
+  return yield* invalid(`--prices ${file}: ${problems.map(problemText).join("; ")}`)
+})
 
 /** Returns the /metrics URLs for the value of `--from`, or an error message. */
 export const parseAddresses = (written: string): OrProblem<ReadonlyArray<string>> => {

@@ -9,9 +9,8 @@ import { COST_KINDS, HOURS_PER_MONTH, total } from "#reports/cost/cost-model.ts"
 import { type CostReport, putsPerMonth, savedPerMonth } from "#reports/cost/estimate.ts"
 import { type PriceKind } from "#reports/cost/prices.ts"
 import { textTable, type Lines, linesText } from "../shared/output.ts"
-import { agentsNeeded } from "#reports/cost/bill/agents-needed.ts"
+import { agentsNeeded, type Deployment } from "#reports/cost/bill/deployment.ts"
 import { type Bill, dollarsOf, gibPerMonth } from "#reports/cost/bill/bill.ts"
-import { type Deployment } from "#reports/cost/bill/deployment.ts"
 
 export const textReport = (report: PlacedReport): string => {
   const { cost } = report
@@ -29,9 +28,7 @@ export const textReport = (report: PlacedReport): string => {
     cost.perGibProduced === undefined
       ? "nothing is produced, so there is no price per GiB"
       : `${dollars(cost.perGibProduced)} per GiB produced, of which storage for ${report.retentionHours} h is ${dollars((cost.perHour.storage / cost.totalPerHour || 0) * cost.perGibProduced)}`,
-    ...wayTexts(report),
-    ...inlineTexts(report),
-    ...archiveTexts(report),
+    ...partTexts(report),
     ...(report.placement === "inline" ? [] : [savingText(report)]),
     "",
     ...usedKinds.map((kind) => {
@@ -127,30 +124,25 @@ const sharesTable = ({ placements }: PlacedReport): ReadonlyArray<string> => {
   return rows.length === 0 ? [] : [...textTable(["placement", "MiB/s", "$/month to write and store"], rows), ""]
 }
 
-const wayTexts = ({ betweenRegions: way, cost }: CostReport): ReadonlyArray<string> => {
-  if (way === "direct") return []
-  const added = dollars(cost.betweenRegionsPerHour * HOURS_PER_MONTH)
-  return [
-    `${added} of the monthly transfer cost is for ${way === "nat" ? "NAT gateways" : "interface endpoints"}, one in each zone`
-  ]
-}
-
+const BLOCKED_CAUSES = "for inline writes and early segments"
 const INLINE_HINT =
   "`meridian clients` lists the applications that write inline and their settings, and meridian.inline.auto.bytes.per.second caps the cost"
 
-const inlineTexts = ({ cost, blockedPerHour = 0 }: PlacedReport): ReadonlyArray<string> => {
+/** Describes the parts of the cost that the tables do not show separately. */
+const partTexts = ({ betweenRegions: way, cost, blockedPerHour = 0 }: PlacedReport): Lines => {
+  const { betweenRegionsPerHour, inlinePerHour, archivePerHour = 0 } = cost
   const monthly = (perHour: number): string => dollars(perHour * HOURS_PER_MONTH)
-  if (cost.inlinePerHour > 0)
-    return [`${monthly(cost.inlinePerHour)} of the monthly transfer cost is for inline writes`, INLINE_HINT]
-  if (blockedPerHour === 0) return []
-  const added = `${monthly(blockedPerHour)} a month (${percentText(blockedPerHour / cost.totalPerHour)})`
-  return [`producers that wait for their responses can add ${added}, for inline writes and early segments`]
+  const gateways = way === "nat" ? "NAT gateways" : "interface endpoints"
+  const blocked = `${monthly(blockedPerHour)} a month (${percentText(blockedPerHour / cost.totalPerHour)})`
+  return [
+    way !== "direct" &&
+      `${monthly(betweenRegionsPerHour)} of the monthly transfer cost is for ${gateways}, one in each zone`,
+    ...(inlinePerHour > 0
+      ? [`${monthly(inlinePerHour)} of the monthly transfer cost is for inline writes`, INLINE_HINT]
+      : [blockedPerHour !== 0 && `producers that wait for their responses can add ${blocked}, ${BLOCKED_CAUSES}`]),
+    archivePerHour !== 0 && `${monthly(archivePerHour)} of the monthly total is for the archive of the log`
+  ].filter((line) => line !== false)
 }
-
-const archiveTexts = ({ cost: { archivePerHour = 0 } }: CostReport): ReadonlyArray<string> =>
-  archivePerHour === 0
-    ? []
-    : [`${dollars(archivePerHour * HOURS_PER_MONTH)} of the monthly total is for the archive of the log`]
 
 const savingText = (report: CostReport): string => {
   const { flush, longer } = report
@@ -219,18 +211,12 @@ const paragraphsOf = (title: string, bill: Bill, deployment: Deployment, ...rema
     ])
   )
   const perGib = perGibOf(bill, deployment)
-  const total = ["total", perGib === undefined ? "" : `$${perGib.toFixed(4)} per GiB produced`, ""]
-  return [
-    [`${title}:`],
-    textTable(["", "item", "quantity", heading.padStart(width)], [...rows, [...total, amount(bill.dollarsPerMonth)]]),
-    [
-      ...(bill.items.some(({ isEstimate }) => isEstimate)
-        ? ["* the price is an estimate: give your own with --prices"]
-        : []),
-      ...remarks,
-      ...bill.notes.map((note) => `note: ${note}`)
-    ]
-  ]
+  const perGibText = perGib === undefined ? "" : `$${perGib.toFixed(4)} per GiB produced`
+  const total = ["total", perGibText, "", amount(bill.dollarsPerMonth)]
+  const table = textTable(["", "item", "quantity", heading.padStart(width)], [...rows, total])
+  const hasEstimate = bill.items.some(({ isEstimate }) => isEstimate)
+  const estimates = hasEstimate ? ["* the price is an estimate: give your own with --prices"] : []
+  return [[`${title}:`], table, [...estimates, ...remarks, ...bill.notes.map((note) => `note: ${note}`)]]
 }
 
 const pricesText = ({ services }: Deployment): string => {

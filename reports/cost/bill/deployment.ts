@@ -7,6 +7,7 @@ import { hasAgents } from "#regions/topology/agent-regions.ts"
 import { type PlacedReport } from "../by-placement.ts"
 import { pricesOfRegion } from "../cost-model.ts"
 import { type Basis } from "../estimate.ts"
+import { evenShare } from "../planned-load.ts"
 import { type Prices } from "../prices.ts"
 import { type ServicePrices } from "./service-prices.ts"
 
@@ -61,19 +62,14 @@ export const deploymentOf = (report: PlacedReport, basis: BillBasis): Deployment
   const placement = parsePlacement(report.placement ?? "")
   const serving = regions.filter(({ name }) => placement?.kind !== "local" || placement.region === name)
   const buckets = report.cost.buckets.map(({ bucket }) => bucket)
-  const clouds = [topology.home, ...regions.map(({ name }) => name)].map((name) =>
-    pricesOfRegion(name, { buckets, prices })
-  )
+  const homeFirst = [topology.home, ...regions.map(({ name }) => name)]
+  const clouds = homeFirst.map((name) => pricesOfRegion(name, { buckets, prices }))
   return {
     ...basis,
     report,
     network: clouds.find(({ cloud }) => cloud !== "none") ?? prices.local,
     regions,
-    // If the agents do not divide evenly, the first regions get one more.
-    serving: serving.map(({ zones }, index) => ({
-      zones,
-      agents: Math.ceil((report.agents - index) / serving.length)
-    })),
+    serving: serving.map(({ zones }, index) => ({ zones, agents: evenShare(report.agents, serving.length, index) })),
     database: options.database ?? "cockroachdb",
     agent: agentSizeOf(options)
   }
@@ -85,3 +81,19 @@ export const failoverShareOf = ({ serving }: Deployment): number => Math.min(1, 
 /** Returns the number of buckets outside the agents' cloud. Each needs a secret, and together they need NAT gateways. */
 export const foreignBucketsOf = ({ report, prices, network }: Deployment): number =>
   report.cost.buckets.filter(({ bucket }) => ![network.cloud, "none"].includes(prices[bucket.kind].cloud)).length
+
+const BYTES_PER_CORE = { produced: 40e6, consumed: 100e6, merged: 150e6 } as const
+/** An agent's main thread keeps at most this many cores busy. */
+const USED_CORES_MAX = 4
+
+/**
+ * Applies the formula of docs/sizing.md#size-the-agents. Each region must be able to serve the clients of a failed
+ * neighbour, and has one spare agent.
+ */
+export const agentsNeeded = (deployment: Deployment): number => {
+  const { report, serving, agent } = deployment
+  const { producedBytesPerSecond: produced, consumedBytesPerSecond: consumed } = report
+  const servingCores = produced / BYTES_PER_CORE.produced + consumed / BYTES_PER_CORE.consumed
+  const cores = servingCores * failoverShareOf(deployment) + produced / BYTES_PER_CORE.merged
+  return serving.length * (Math.max(1, Math.ceil(cores / Math.min(agent.vcpus, USED_CORES_MAX))) + 1)
+}

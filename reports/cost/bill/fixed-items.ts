@@ -8,6 +8,7 @@ import { MiB } from "#core/model/byte-units.ts"
 import { sumOf } from "#core/model/collections/sum-of.ts"
 import { type BillItem, gibText, hourly, itemOf, monthly, unitPriceOf } from "./bill.ts"
 import { type Deployment, foreignBucketsOf } from "./deployment.ts"
+import { MACHINE_PRICES } from "./service-prices.ts"
 
 /** What the module creates by default. A test compares these numbers with the module's source. */
 export const MODULE = {
@@ -29,30 +30,16 @@ const EC2_DISK_GIB = 30
 const LOG_GIB_PER_MACHINE = 1
 /** An assumption. Above this load, PostgreSQL needs more than the module's default machine. */
 const DEFAULT_MACHINE_BYTES_PER_SECOND_MAX = 10 * MiB
-const MACHINE_PRICES = {
-  "t3.small": "tinyMachineHour",
-  "t3.medium": "smallMachineHour",
-  "m7g.large": "largeMachineHour"
-} as const
 
 export const agentItems = (deployment: Deployment): ReadonlyArray<BillItem> => {
   const { agent, regions, services } = deployment
   const { agents } = deployment.report
+  const ec2 = [hourly(agents, services.agentMachineHour), monthly(agents * EC2_DISK_GIB, services.diskGibMonth)]
+  const cpu = hourly(agents * agent.vcpus, services.fargateCpuHour)
+  const memory = hourly(agents * agent.memoryGib, services.fargateGibHour)
   const machines = agent.isOnEc2
-    ? itemOf(
-        "agents",
-        "EC2 instances",
-        `${agents} x c6in.large`,
-        hourly(agents, services.agentMachineHour),
-        monthly(agents * EC2_DISK_GIB, services.diskGibMonth)
-      )
-    : itemOf(
-        "agents",
-        "Fargate tasks",
-        `${agents} x ${agent.vcpus} vCPU, ${agent.memoryGib} GiB`,
-        hourly(agents * agent.vcpus, services.fargateCpuHour),
-        hourly(agents * agent.memoryGib, services.fargateGibHour)
-      )
+    ? itemOf("agents", "EC2 instances", `${agents} x c6in.large`, ...ec2)
+    : itemOf("agents", "Fargate tasks", `${agents} x ${agent.vcpus} vCPU, ${agent.memoryGib} GiB`, cpu, memory)
   const logGib = agents * LOG_GIB_PER_MACHINE
   const alarms = regions.length * (MODULE.alarmsPerRegion + SCALING_ALARMS)
   const secrets = regions.length * (MODULE.secrets + foreignBucketsOf(deployment))
@@ -67,24 +54,16 @@ export const agentItems = (deployment: Deployment): ReadonlyArray<BillItem> => {
 export const databaseItems = (deployment: Deployment): ReadonlyArray<BillItem> =>
   ({ cockroachdb: cockroachItems, postgres: postgresItems, none: () => [] })[deployment.database](deployment)
 
+const databaseItem = itemOf.bind(undefined, "database")
+
 const cockroachItems = ({ regions, services, prices }: Deployment): ReadonlyArray<BillItem> => {
   const { nodesPerRegion, vcpus, diskGib, endpointsPerRegion } = MODULE.cockroach
   const nodes = regions.length * nodesPerRegion
   const endpoints = regions.length * endpointsPerRegion
   return [
-    itemOf(
-      "database",
-      "CockroachDB nodes",
-      `${nodes} x ${vcpus} vCPU`,
-      hourly(nodes * vcpus, services.cockroachCpuHour)
-    ),
-    itemOf("database", "disks", `${nodes} x ${diskGib} GiB`, hourly(nodes * diskGib, services.cockroachGibHour)),
-    itemOf(
-      "database",
-      "PrivateLink endpoints",
-      `${endpoints}`,
-      hourly(endpoints, unitPriceOf(prices.s3, "endpointHour"))
-    )
+    databaseItem("CockroachDB nodes", `${nodes} x ${vcpus} vCPU`, hourly(nodes * vcpus, services.cockroachCpuHour)),
+    databaseItem("disks", `${nodes} x ${diskGib} GiB`, hourly(nodes * diskGib, services.cockroachGibHour)),
+    databaseItem("PrivateLink endpoints", `${endpoints}`, hourly(endpoints, unitPriceOf(prices.s3, "endpointHour")))
   ]
 }
 
@@ -95,12 +74,12 @@ const postgresItems = ({ services, report, options }: Deployment): ReadonlyArray
   const diskGib = options.databaseDiskGib ?? MODULE.postgres.diskGib
   const [logGib, alarms, metrics] = [nodes * LOG_GIB_PER_MACHINE, nodes * alarmsPerNode, nodes * metricsPerNode]
   return [
-    itemOf("database", "PostgreSQL machines", `${nodes} x ${type}`, hourly(nodes, services[MACHINE_PRICES[type]])),
-    itemOf("database", "disks", `${nodes} x ${diskGib} GiB`, monthly(nodes * diskGib, services.diskGibMonth)),
-    itemOf("database", "logs", gibText(logGib), monthly(logGib, services.logGib)),
-    itemOf("database", "metrics", `${metrics}`, monthly(metrics, services.metricMonth)),
-    itemOf("database", "alarms", `${alarms}`, monthly(alarms, services.alarmMonth)),
-    itemOf("database", "secrets", `${nodes}`, monthly(nodes, services.secretMonth))
+    databaseItem("PostgreSQL machines", `${nodes} x ${type}`, hourly(nodes, services[MACHINE_PRICES[type]])),
+    databaseItem("disks", `${nodes} x ${diskGib} GiB`, monthly(nodes * diskGib, services.diskGibMonth)),
+    databaseItem("logs", gibText(logGib), monthly(logGib, services.logGib)),
+    databaseItem("metrics", `${metrics}`, monthly(metrics, services.metricMonth)),
+    databaseItem("alarms", `${alarms}`, monthly(alarms, services.alarmMonth)),
+    databaseItem("secrets", `${nodes}`, monthly(nodes, services.secretMonth))
   ]
 }
 

@@ -20,26 +20,15 @@ import {
   unitPriceOf
 } from "./bill.ts"
 import { type Deployment, failoverShareOf } from "./deployment.ts"
+import { MACHINE_PRICES } from "./service-prices.ts"
 
 /** Each zone has one replica of every partition. */
 const ZONES = 3
 const REPLICAS = 3
 const CONTROLLERS = 3
 /** The bytes per second that a broker writes to its disk and sends, and that a MirrorMaker worker copies. */
-const SMALL = {
-  type: "t3.medium",
-  price: "smallMachineHour",
-  written: 5 * MiB,
-  sent: 10 * MiB,
-  copied: 5 * MiB
-} as const
-const LARGE = {
-  type: "m7g.large",
-  price: "largeMachineHour",
-  written: 50 * MiB,
-  sent: 75 * MiB,
-  copied: 25 * MiB
-} as const
+const SMALL = { type: "t3.medium", written: 5 * MiB, sent: 10 * MiB, copied: 5 * MiB } as const
+const LARGE = { type: "m7g.large", written: 50 * MiB, sent: 75 * MiB, copied: 25 * MiB } as const
 const DISK_FILL = 0.8
 const ROOT_DISK_GIB = 10
 /** With tiered storage, brokers keep records for this long, and upload them in parts of this size. */
@@ -47,12 +36,6 @@ const LOCAL_HOURS = 2
 const UPLOAD_PART_BYTES = 8 * MiB
 
 type Size = typeof SMALL | typeof LARGE
-
-interface Cluster {
-  readonly size: Size
-  readonly brokers: number
-  readonly workers: number
-}
 
 export const kafkaBillOf = (deployment: Deployment): Bill => {
   const { network, serving, report, options } = deployment
@@ -78,7 +61,7 @@ export const kafkaBillOf = (deployment: Deployment): Bill => {
 }
 
 /** Returns the size of the machines, and how many of them each cluster needs. */
-const clusterOf = (deployment: Deployment): Cluster => {
+const clusterOf = (deployment: Deployment) => {
   const { serving, report } = deployment
   const { producedBytesPerSecond: produced, consumedBytesPerSecond: consumed } = report
   const clusters = serving.length
@@ -92,14 +75,12 @@ const clusterOf = (deployment: Deployment): Cluster => {
   return { size, brokers: brokersOf(size), workers }
 }
 
-const machineItems = (
-  { serving, services }: Deployment,
-  { size, brokers, workers }: Cluster
-): ReadonlyArray<BillItem> => {
-  const machines = (name: string, perCluster: number, { type, price }: Size): BillItem => {
+const machineItems = ({ serving, services }: Deployment, cluster: ReturnType<typeof clusterOf>) => {
+  const { size, brokers, workers } = cluster
+  const machines = (name: string, perCluster: number, { type }: Size): BillItem => {
     const count = serving.length * perCluster
     const disks = monthly(count * ROOT_DISK_GIB, services.diskGibMonth)
-    return itemOf("machines", name, `${count} x ${type}`, hourly(count, services[price]), disks)
+    return itemOf("machines", name, `${count} x ${type}`, hourly(count, services[MACHINE_PRICES[type]]), disks)
   }
   return [
     machines("brokers", brokers, size),

@@ -10,7 +10,7 @@ import { limits } from "#core/model/limits.ts"
 import { hasAgents } from "#regions/topology/agent-regions.ts"
 import { BYTES_PER_RUN, runsPerSecond } from "../archive-load.ts"
 import { inlineDollarsPerByte } from "../cost-model.ts"
-import { blocksPerSecond } from "../planned-load.ts"
+import { blocksPerSecond, evenShare } from "../planned-load.ts"
 import { type BillItem, itemOf, monthly, SECONDS_PER_MONTH, trafficItemOf, unitPriceOf } from "./bill.ts"
 import { type Deployment } from "./deployment.ts"
 
@@ -65,7 +65,7 @@ const zonesWithAgents = ({ zones, agents }: Region): number => Math.max(1, Math.
 /** Returns the probability that two randomly chosen agents of the region are in different zones. */
 const otherZoneChance = ({ zones, agents }: Region): number => {
   if (agents === 0) return 0
-  const inZones = Array.from({ length: zones }, (_, zone) => Math.ceil((agents - zone) / zones))
+  const inZones = Array.from({ length: zones }, (_, zone) => evenShare(agents, zones, zone))
   return 1 - sumOf(inZones, (count) => (count / agents) ** 2)
 }
 

@@ -5,20 +5,17 @@ import { percentText } from "#core/model/text/formatting.ts"
 import { hasAgents } from "#regions/topology/agent-regions.ts"
 import { HOURS_PER_MONTH } from "../cost-model.ts"
 import { type PriceField } from "../prices.ts"
-import { agentsNeeded } from "./agents-needed.ts"
+import { agentsNeeded, type Deployment, ZONES_DEFAULT } from "./deployment.ts"
 import { type Bill, type BillItem, billOf, gibText, itemOf } from "./bill.ts"
-import { type Deployment, ZONES_DEFAULT } from "./deployment.ts"
 import { agentItems, databaseItems, networkItems } from "./fixed-items.ts"
 import { crossZoneShares, trafficItems } from "./traffic-items.ts"
 
 /** Returns undefined if the agents are in no cloud, as on a playground. */
-export const wholeBillOf = (deployment: Deployment): Bill | undefined =>
-  deployment.network.cloud === "none"
-    ? undefined
-    : billOf(
-        [agentItems, databaseItems, networkItems, trafficItems, bucketItems].flatMap((itemsOf) => itemsOf(deployment)),
-        notesOf(deployment)
-      )
+export const wholeBillOf = (deployment: Deployment): Bill | undefined => {
+  if (deployment.network.cloud === "none") return undefined
+  const items = [agentItems, databaseItems, networkItems, trafficItems, bucketItems].flatMap((of) => of(deployment))
+  return billOf(items, notesOf(deployment))
+}
 
 const bucketItems = ({ report: { cost }, prices }: Deployment): ReadonlyArray<BillItem> => {
   const charge = (dollarsPerHour: number, ...fields: ReadonlyArray<PriceField>) => ({
