@@ -19,10 +19,8 @@ export const list = adminCommand(function* (cluster, flags: Selection) {
   return yield* report(acls, () => linesText(tableOf(acls, "no ACLs")))
 })
 
-export const add = adminCommand(function* (
-  cluster,
-  { dryRun: isDryRun, ...flags }: Selection & { readonly dryRun: boolean }
-) {
+export const add = adminCommand(function* (cluster, flags: Selection & { readonly dryRun: boolean }) {
+  const { dryRun: isDryRun } = flags
   const filters = filtersOf(flags, "Literal")
   if (typeof filters === "string") return yield* invalid(filters)
   const problem = filters.map(additionProblem).find((each) => each !== undefined)

@@ -19,7 +19,7 @@ import { isoSeconds } from "#core/model/text/formatting.ts"
 import { invalid } from "../../process/command-failed.ts"
 import { type ClusterFlags, connectCommand } from "../shared/cluster-client.ts"
 import { connectionWords } from "../shared/cluster-target.ts"
-import { printable, quietly, report, textTable } from "../shared/output.ts"
+import { printable, quietly, report, textTable, type Lines } from "../shared/output.ts"
 
 export const run = Effect.fnUntraced(function* (flags: ClusterFlags & { readonly principal: string | undefined }) {
   const { principal } = flags
@@ -98,12 +98,9 @@ const commandsFor = (same: Denials, flags: ClusterFlags): ReadonlyArray<string> 
   const { principal, resourceName } = denial
   const commands = same.flatMap(({ deniedBy }) => deniedBy.map(removal))
   const lacking = [...new Set(same.filter(({ lacksAllow }) => lacksAllow).map(({ operation }) => operation))].sort()
-  const needed = lacking.filter(
-    (each) =>
-      !lacking.some(
-        (operation) => operation !== each && hasOperation(operationsOf({ operation, permissionType: "Allow" }), each)
-      )
-  )
+  const implies = (operation: Acl["operation"], other: Acl["operation"]): boolean =>
+    operation !== other && hasOperation(operationsOf({ operation, permissionType: "Allow" }), other)
+  const needed = lacking.filter((each) => !lacking.some((operation) => implies(operation, each)))
   if (needed.length > 0) {
     const operations = needed.flatMap((each) => ["--operation", each])
     commands.push(["add", "--allow-principal", principal, ...operations, ...resourceFlags(denial)])
@@ -145,10 +142,7 @@ const resourceFlags = ({ resourceType, resourceName }: Resource): ReadonlyArray<
 const isExact = (word: string): boolean => word !== "" && word === word.trim() && !/\p{C}|…$/u.test(word)
 
 /** Returns the groups sorted by key. */
-const grouped = (
-  denials: Denials,
-  keyOf: (denial: ReportedDenial) => ReadonlyArray<string>
-): ReadonlyArray<Denials> => {
+const grouped = (denials: Denials, keyOf: (denial: ReportedDenial) => Lines): ReadonlyArray<Denials> => {
   const groups = Map.groupBy(denials, (denial) => JSON.stringify(keyOf(denial)))
   return [...groups.keys()].sort().map((key) => groups.get(key)!)
 }

@@ -63,11 +63,11 @@ export const agent = processCommand("agent", {
       "Stable name of the agent, which determines its broker id (default: host name and port)"
     ),
     roles: optional(
-      text("roles").pipe(Flag.withMetavar("ROLE,...")),
+      text("roles", "ROLE,..."),
       "Work that this agent does: any of serve, sequence, background, mirror (default: MERIDIAN_ROLES, or else all)"
     ),
     group: optional(
-      text("group").pipe(Flag.withMetavar("NAME")),
+      text("group", "NAME"),
       "Agent group, whose agents serve only the clients that connect to them (default: MERIDIAN_GROUP, or else none)"
     ),
     readOnly: toggle(

@@ -6,7 +6,7 @@
  * exactly the operations of the object store port (core/ports/object-store.ts).
  */
 import { randomBytes, randomUUID } from "node:crypto"
-import { Effect, Option, Schedule, Schema, type Scope } from "effect"
+import { Effect, Option, Schedule, Schema, type Scope, Record } from "effect"
 import { causeText } from "#core/model/text/cause-text.ts"
 import { type ByteRange, type KeptOfDeleted, type ObjectStore, ObjectStoreError } from "#core/ports/object-store.ts"
 import { type Topology, type TopologyBucket } from "#regions/topology/topology.ts"
@@ -54,45 +54,32 @@ export interface CheckedStep {
   readonly problem: string | undefined
 }
 
-const STEP_NAMES = [
-  "open",
-  "missing",
-  "put",
-  "again",
-  "race",
-  "replace",
-  "get",
-  "range",
-  "last",
-  "head",
-  "list",
-  "delete"
-] as const
+const WRITE_STEPS = ["put", "again", "race", "replace"] as const
+const READ_STEPS = ["get", "range", "last", "head", "list"] as const
+const STEP_NAMES = ["open", "missing", ...WRITE_STEPS, ...READ_STEPS, "delete"] as const
 export type StepName = (typeof STEP_NAMES)[number]
 
 const BODY_BYTES = 64 * 1024
 const RACERS = 8
 
-export const checkBucket = (bucket: TopologyBucket): Effect.Effect<CheckedBucket, never, Scope.Scope> =>
-  Effect.gen(function* () {
-    const steps: Array<CheckedStep> = []
-    const run = `meridian-check/${randomUUID()}`
-    const store = yield* step(steps, "open", openStore(bucket))
-    if (store !== undefined) for (const [name, work] of stepsOf(store, run)) yield* step(steps, name, work)
-    const isDeleted = steps.at(-1)?.name === "delete" && steps.at(-1)?.problem === undefined
-    const warning = store === undefined || !isDeleted ? undefined : yield* checkDeletedRetention(store, run, bucket)
-    const look = store === undefined ? undefined : yield* inspectBucket(store)
-    const identity = look?.kind === "marked" ? look : undefined
-    const { name, location } = bucket
-    return { name, kind: location.kind, steps, cluster: identity?.clusterId, incarnation: identity?.id, warning }
-  })
+export const checkBucket = Effect.fnUntraced(function* (
+  bucket: TopologyBucket
+): Effect.fn.Return<CheckedBucket, never, Scope.Scope> {
+  const steps: Array<CheckedStep> = []
+  const checked = { name: bucket.name, kind: bucket.location.kind, steps }
+  const run = `meridian-check/${randomUUID()}`
+  const store = yield* step(steps, "open", openStore(bucket))
+  if (store === undefined) return checked
+  for (const [name, work] of Record.toEntries(stepsOf(store, run))) yield* step(steps, name, work)
+  const isDeleted = steps.at(-1)!.problem === undefined
+  const warning = isDeleted ? yield* checkDeletedRetention(store, run, bucket) : undefined
+  const look = yield* inspectBucket(store)
+  const identity = look.kind === "marked" ? look : undefined
+  return { ...checked, cluster: identity?.clusterId, incarnation: identity?.id, warning }
+})
 
 /** A store that retains deleted objects continues to bill for them. */
-const checkDeletedRetention = (
-  store: ObjectStore,
-  run: string,
-  { location }: TopologyBucket
-): Effect.Effect<string | undefined> => {
+const checkDeletedRetention = (store: ObjectStore, run: string, { location }: TopologyBucket) => {
   if (store.keptOfDeleted === undefined) return Effect.succeed(undefined)
   return store.keptOfDeleted(`${run}/`).pipe(
     Effect.timeoutOption(programLimits.bucketCheckStepMs),
@@ -125,49 +112,41 @@ const keptFix = ({ as }: KeptOfDeleted, location: TopologyBucket["location"]): s
 /** The bucket responded, but the response was not correct. */
 class Wrong extends Schema.TaggedError<Wrong>()("Wrong", { message: Schema.String }) {}
 
-type Step = readonly [name: StepName, work: Effect.Effect<unknown, ObjectStoreError | Wrong>]
+type Work = Effect.Effect<unknown, ObjectStoreError | Wrong>
 
-const stepsOf = (store: ObjectStore, run: string): ReadonlyArray<Step> => {
+/** Returns the steps in their order. */
+const stepsOf = (store: ObjectStore, run: string): Record<Exclude<StepName, "open">, Work> => {
   const key = `${run}/a`
   const raced = `${run}/b`
   const body = randomBytes(BODY_BYTES)
-  const bytesAt = (from: number, range?: ByteRange) =>
-    Effect.flatMap(store.get(key, range), ({ bytes, objectBytes }) => {
-      const expected =
-        range === undefined ? body : body.subarray(from, from + ("last" in range ? range.last : range.length))
-      return expect(
-        bytes.equals(expected) && objectBytes === BODY_BYTES,
+  const bytesAt = (from: number, to: number, range?: ByteRange) =>
+    Effect.flatMap(store.get(key, range), ({ bytes, objectBytes }) =>
+      expect(
+        bytes.equals(body.subarray(from, to)) && objectBytes === BODY_BYTES,
         `the bytes that were read differ from those that were written (${bytes.length} of ${objectBytes})`
       )
-    })
-  const isMissing = reasonIs(store.get(key), "NotFound", "a GET of a missing key")
-  const racing = Effect.flatMap(
-    Effect.forEach(Array.from({ length: RACERS }), () => Effect.result(store.put(raced, [body])), {
-      concurrency: "unbounded"
-    }),
-    (results) => {
-      const winners = results.filter(({ _tag }) => _tag === "Success").length
-      return expect(
-        winners === 1,
-        `${winners} of ${RACERS} concurrent PUTs of one key succeeded: exactly one must succeed`
-      )
-    }
-  )
-  const other = Buffer.from("other")
-  const replaces = Effect.andThen(
-    retriedOnce(store.replace(raced, [other])),
-    Effect.flatMap(store.get(raced), ({ bytes }) =>
-      expect(bytes.equals(other), "a replaced object still has its old content")
     )
-  )
-  const heads = Effect.flatMap(store.head(key), ({ objectBytes }) =>
+  const race = Effect.gen(function* () {
+    const puts = Array.from({ length: RACERS }, () => Effect.isSuccess(store.put(raced, [body])))
+    const winners = (yield* Effect.all(puts, { concurrency: "unbounded" })).filter(Boolean).length
+    yield* expect(
+      winners === 1,
+      `${winners} of ${RACERS} concurrent PUTs of one key succeeded: exactly one must succeed`
+    )
+  })
+  const other = Buffer.from("other")
+  const replace = Effect.gen(function* () {
+    yield* retriedOnce(store.replace(raced, [other]))
+    yield* expect((yield* store.get(raced)).bytes.equals(other), "a replaced object still has its old content")
+  })
+  const head = Effect.flatMap(store.head(key), ({ objectBytes }) =>
     expect(objectBytes === BODY_BYTES, `the object has ${objectBytes} bytes instead of ${BODY_BYTES}`)
   )
-  const lists = Effect.gen(function* () {
+  const list = Effect.gen(function* () {
     const all = yield* store.list({ prefix: `${run}/`, limit: 10 })
     const later = yield* store.list({ prefix: `${run}/`, after: key, limit: 10 })
     const shown = (heads: ReadonlyArray<{ readonly key: string }>) =>
-      heads.map((head) => head.key.slice(run.length + 1)).join(" ")
+      heads.map((each) => each.key.slice(run.length + 1)).join(" ")
     yield* expect(shown(all) === "a b", `listing two keys returned "${shown(all)}" instead of "a b"`)
     yield* expect(shown(later) === "b", `listing after the first of two keys returned "${shown(later)}" instead of "b"`)
   })
@@ -175,19 +154,19 @@ const stepsOf = (store: ObjectStore, run: string): ReadonlyArray<Step> => {
     retriedOnce(store.deleteMany([key, raced, `${run}/never`])),
     reasonIs(store.get(key), "NotFound", "a GET of a deleted key")
   )
-  return [
-    ["missing", isMissing],
-    ["put", store.put(key, [body.subarray(0, 100), body.subarray(100)])],
-    ["again", reasonIs(retriedOnce(store.put(key, [other])), "AlreadyExists", "a conditional PUT of an existing key")],
-    ["race", racing],
-    ["replace", replaces],
-    ["get", bytesAt(0)],
-    ["range", bytesAt(1_000, { offset: 1_000, length: 2_000 })],
-    ["last", bytesAt(BODY_BYTES - 500, { last: 500 })],
-    ["head", heads],
-    ["list", lists],
-    ["delete", deletes]
-  ]
+  return {
+    missing: reasonIs(store.get(key), "NotFound", "a GET of a missing key"),
+    put: store.put(key, [body.subarray(0, 100), body.subarray(100)]),
+    again: reasonIs(retriedOnce(store.put(key, [other])), "AlreadyExists", "a conditional PUT of an existing key"),
+    race,
+    replace,
+    get: bytesAt(0, BODY_BYTES),
+    range: bytesAt(1_000, 3_000, { offset: 1_000, length: 2_000 }),
+    last: bytesAt(BODY_BYTES - 500, BODY_BYTES, { last: 500 }),
+    head,
+    list,
+    delete: deletes
+  }
 }
 
 /** Google Cloud Storage may refuse to change an object twice within a second. */
@@ -197,35 +176,25 @@ const retriedOnce = (call: Effect.Effect<void, ObjectStoreError>): Effect.Effect
 const expect = (isSo: boolean, otherwise: string): Effect.Effect<void, Wrong> =>
   isSo ? Effect.void : Effect.fail(new Wrong({ message: otherwise }))
 
-const reasonIs = (
-  call: Effect.Effect<unknown, ObjectStoreError>,
-  reason: ObjectStoreError["reason"],
-  what: string
-): Effect.Effect<void, ObjectStoreError | Wrong> =>
-  Effect.flatMap(Effect.result(call), (result): Effect.Effect<void, ObjectStoreError | Wrong> => {
-    if (result._tag === "Success")
-      return Effect.fail(new Wrong({ message: `${what} succeeded: it must be refused (${reason})` }))
-    return result.failure.reason === reason ? Effect.void : Effect.fail(result.failure)
+const reasonIs = (call: Effect.Effect<unknown, ObjectStoreError>, reason: ObjectStoreError["reason"], what: string) =>
+  Effect.matchEffect(call, {
+    onSuccess: () => expect(false, `${what} succeeded: it must be refused (${reason})`),
+    onFailure: (error) => (error.reason === reason ? Effect.void : Effect.fail(error))
   })
 
 /** Runs `work` and records it in `steps`. Returns its result, or undefined if it failed. */
-const step = <A, R>(
+const step = Effect.fnUntraced(function* <A, R>(
   steps: Array<CheckedStep>,
   name: StepName,
   work: Effect.Effect<A, ObjectStoreError | Wrong, R>
-): Effect.Effect<A | undefined, never, R> =>
-  Effect.suspend(() => {
-    const beganAtMs = performance.now()
-    const bounded = Effect.timeoutOrElse(work, {
-      duration: programLimits.bucketCheckStepMs,
-      orElse: () => Effect.fail(new Wrong({ message: `no response within ${programLimits.bucketCheckStepMs} ms` }))
-    })
-    return Effect.map(Effect.result(bounded), (result) => {
-      const problem = result._tag === "Success" ? undefined : problemOf(result.failure)
-      steps.push({ name, ms: performance.now() - beganAtMs, problem })
-      return result._tag === "Success" ? result.success : undefined
-    })
-  })
+) {
+  const [beganAtMs, duration] = [performance.now(), programLimits.bucketCheckStepMs]
+  const orElse = () => Effect.fail(new Wrong({ message: `no response within ${duration} ms` }))
+  const result = yield* Effect.result(Effect.timeoutOrElse(work, { duration, orElse }))
+  const problem = result._tag === "Success" ? undefined : problemOf(result.failure)
+  steps.push({ name, ms: performance.now() - beganAtMs, problem })
+  return result._tag === "Success" ? result.success : undefined
+})
 
 const problemOf = (error: ObjectStoreError | Wrong): string =>
   error instanceof ObjectStoreError ? `${error.reason}: ${causeText(error.cause)}` : error.message
@@ -259,11 +228,8 @@ const warningsOf = (checked: ReadonlyArray<CheckedBucket>): ReadonlyArray<string
 const sameBuckets = (checked: ReadonlyArray<CheckedBucket>): ReadonlyArray<string> =>
   checked.flatMap(({ name, incarnation = "" }, index) => {
     const same = checked.slice(0, index).find((other) => incarnation !== "" && other.incarnation === incarnation)
-    return same === undefined
-      ? []
-      : [
-          `${name} has the same identity as ${same.name}: if both point to one bucket, their two copies are really one; give each its own bucket`
-        ]
+    if (same === undefined) return []
+    return `${name} has the same identity as ${same.name}: if both point to one bucket, their two copies are really one; give each its own bucket`
   })
 
 /** Returns one line for each bucket set that uses tiering. */

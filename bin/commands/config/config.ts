@@ -71,11 +71,8 @@ const withTopology = ({ config, settings }: ConfigFlags) =>
 const withoutTopology = Effect.fnUntraced(function* ({ settings }: ConfigFlags) {
   const problems: Array<Problem> = []
   const bucketClass = "regional" as const
-  const layered = layeredSettings(
-    { written: {}, overrides: yield* readAgentOverrides(settings) },
-    bucketClass,
-    problems
-  )
+  const overrides = yield* readAgentOverrides(settings)
+  const layered = layeredSettings({ written: {}, overrides }, bucketClass, problems)
   return problems.length > 0 ? yield* wrongSettings(problems) : { ...layered, bucketClass }
 })
 

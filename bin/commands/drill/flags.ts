@@ -25,7 +25,7 @@ const drillFlags = {
     "The duration of the outage, such as 30s or 5m (default 60s)"
   ),
   clientId: optional(
-    text("client-id").pipe(Flag.withMetavar("PATTERN")),
+    text("client-id", "PATTERN"),
     "Make the region unreachable only for the clients with this client id, which may contain * and ?"
   ),
   principal: optional(text("principal"), "Make the region unreachable only for this principal, written as User:NAME"),

@@ -25,9 +25,6 @@ interface ChangeFlags extends Target {
 
 export const change = adminCommand(function* (cluster, flags: ChangeFlags) {
   const values = yield* parseChanges(flags.values ?? [], flags.names)
-  return yield* reportValues(
-    "config",
-    yield* changeConfigs(cluster, resourceOf(flags), values, flags.dryRun),
-    flags.dryRun
-  )
+  const changes = yield* changeConfigs(cluster, resourceOf(flags), values, flags.dryRun)
+  return yield* reportValues("config", changes, flags.dryRun)
 })

@@ -61,11 +61,8 @@ const requireIdle = ({ groupId, problem }: ReadGroup, members: ReadonlyArray<Gro
   const names = members.slice(0, groupCommandLimits.membersNamed).map((member) => clientText(clientOf(member)))
   const fix =
     "Stop them first. A consumer that is killed remains a member until its session times out, usually after 45 s"
-  return invalid(
-    printable(
-      `group ${groupId} has ${plural(members.length, "member")}: ${firstItemsText(names, members.length)}. ${fix}`
-    )
-  )
+  const who = firstItemsText(names, members.length)
+  return invalid(printable(`group ${groupId} has ${plural(members.length, "member")}: ${who}. ${fix}`))
 }
 
 /** A pattern selects among the topics in which the group has offsets. A name may be that of any topic. */
@@ -130,11 +127,8 @@ const storeOffsets = Effect.fnUntraced(function* (
     const outcome = yield* alterStartOffsets(cluster, { groupId, timeoutMs }, changes)
     return changes.map(() => (outcome === "stored" ? undefined : joined))
   }
-  const codes = yield* commitOffsets(cluster, {
-    groupId,
-    timeoutMs,
-    offsets: changes.map((each) => ({ ...each, metadata: "" }))
-  })
+  const offsets = changes.map((each) => ({ ...each, metadata: "" }))
+  const codes = yield* commitOffsets(cluster, { groupId, timeoutMs, offsets })
   return codes.map((code) =>
     code === errorCodes.NONE ? undefined : code === errorCodes.UNKNOWN_MEMBER_ID ? joined : errorName(code)
   )
@@ -157,9 +151,6 @@ export const remove = adminCommand(function* (cluster, { name, topics, dryRun: i
   const rows = offsets.map(({ topic, partition, offset }) => [topic, partition, offset])
   const count = plural(rows.length, "offset")
   const summary = `${isDryRun ? "would delete" : "deleted"} ${isWhole ? `group ${name} and its ${count}` : `${count} of group ${name}`}`
-  return yield* reportChange(
-    { name, isDryRun, offsets },
-    tableOr(undefined, ["topic", "partition", "offset"], rows),
-    summary
-  )
+  const table = tableOr(undefined, ["topic", "partition", "offset"], rows)
+  return yield* reportChange({ name, isDryRun, offsets }, table, summary)
 })

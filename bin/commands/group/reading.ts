@@ -1,6 +1,6 @@
 /** Reads the members and offsets of groups with Kafka's APIs. */
 import { Effect } from "effect"
-import { chunksOf } from "effect/Array"
+import { chunksOf, zip } from "effect/Array"
 import { type GroupMember, requestMembers } from "#core/client/admin/group-members.ts"
 import { fetchGroupOffsets, type ListedGroup, listGroups } from "#core/client/admin/groups.ts"
 import { type PartitionOffset } from "#core/client/admin/list-offsets.ts"
@@ -48,12 +48,8 @@ const readAlike = (cluster: Cluster, groups: readonly [ListedGroup, ...Array<Lis
     Effect.fnUntraced(function* (coordinator) {
       const [{ type }, ids] = [groups[0], groups.map(({ groupId }) => groupId)]
       const described = yield* requestMembers(cluster, coordinator, type, ids)
-      const offsetsById = yield* type === "share"
-        ? readStartOffsets(cluster, ids)
-        : fetchGroupOffsets(
-            cluster,
-            groups.map((group) => ({ ...group, coordinator }))
-          )
+      const located = groups.map((group) => ({ ...group, coordinator }))
+      const offsetsById = yield* type === "share" ? readStartOffsets(cluster, ids) : fetchGroupOffsets(cluster, located)
       const read: Array<ReadGroup> = []
       for (const { groupId, errorCode, groupState: state, members } of described) {
         const found = offsetsById.get(groupId) ?? []
@@ -66,20 +62,13 @@ const readAlike = (cluster: Cluster, groups: readonly [ListedGroup, ...Array<Lis
     })
   )
 
-const readStartOffsets = (cluster: Cluster, ids: ReadonlyArray<string>) => {
+const readStartOffsets = Effect.fnUntraced(function* (cluster: Cluster, ids: ReadonlyArray<string>) {
+  const isRefusal = ({ reason }: ClusterError): boolean => reason === "Refused"
   const read = (groupId: string) =>
-    fetchStartOffsets(cluster, { groupId, timeoutMs }, { has: () => true }).pipe(
-      Effect.catchIf(
-        ({ reason }) => reason === "Refused",
-        (error) => Effect.succeed(error)
-      ),
-      Effect.map((found) => [groupId, found] as const)
-    )
-  return Effect.map(
-    Effect.forEach(ids, read, { concurrency: groupCommandLimits.requestsInFlight }),
-    (entries): ReadonlyMap<string, ReadGroup["offsets"] | ClusterError> => new Map(entries)
-  )
-}
+    Effect.catchIf(fetchStartOffsets(cluster, { groupId, timeoutMs }, { has: () => true }), isRefusal, Effect.succeed)
+  const found = yield* Effect.forEach(ids, read, { concurrency: groupCommandLimits.requestsInFlight })
+  return new Map<string, ReadGroup["offsets"] | ClusterError>(zip(ids, found))
+})
 
 export const subscribedTopicsOf = ({ members }: ReadGroup): ReadonlySet<string> =>
   new Set(members.flatMap(({ topics, assigned }) => [...topics, ...assigned.map(({ topic }) => topic)]))

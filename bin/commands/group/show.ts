@@ -21,11 +21,10 @@ interface ShowFlags extends ClusterFlags {
 
 export const list = adminCommand(function* (cluster, flags: ShowFlags) {
   const found = yield* surveyGroups(cluster, (name) => matchesGlob(flags.name, name), flags.observeMs)
-  const groups = found.map(({ partitions, members, ...group }) => ({
-    ...group,
-    members: members.length,
-    worstPartition: blockingOf({ ...group, partitions }) ?? null
-  }))
+  const groups = found.map((whole) => {
+    const { partitions: _, members, ...group } = whole
+    return { ...group, members: members.length, worstPartition: blockingOf(whole) ?? null }
+  })
   const rows = groups.map(({ worstPartition: worst, ...group }) => [
     group.name,
     group.type,
@@ -59,10 +58,7 @@ const lagText = (fields: LagFields): string => {
 }
 
 /** Returns the partition that holds the group back most, unless the group keeps up. */
-const blockingOf = ({
-  condition,
-  partitions
-}: Pick<GroupReport, "condition" | "partitions">): PartitionReport | undefined =>
+const blockingOf = ({ condition, partitions }: GroupReport): PartitionReport | undefined =>
   condition === "keeping-up" ? undefined : partitions.find(({ lag, pace }) => (lag ?? 0) > 0 && pace !== "unsubscribed")
 
 const summaryLines = (group: GroupReport): Lines => {
@@ -93,23 +89,17 @@ const partitionLines = ({ type, partitions }: GroupReport): Lines =>
   )
 
 const memberLines = ({ type, members, partitions }: GroupReport): Lines => {
-  if (type === "share")
-    return tableOr(
-      undefined,
-      ["client", "member id"],
-      members.map((each) => [clientText(each), each.memberId])
-    )
+  const clients = members.map((each) => [clientText(each), each.memberId])
+  if (type === "share") return tableOr(undefined, ["client", "member id"], clients)
   const owned = Map.groupBy(partitions, ({ owner }) => owner?.memberId)
   const rows = members
     .map((member) => ({ member, own: owned.get(member.memberId) ?? [] }))
     .map(({ member, own }) => ({ member, own, lag: own.reduce((sum, { lag }) => sum + (lag ?? 0), 0) }))
     .sort((left, right) => right.lag - left.lag)
-    .map(({ member, own, lag }) => [
-      clientText(member),
-      own.length,
-      own.some((row) => row.lag === null) ? "unknown" : exactText(lag),
-      member.memberId
-    ])
+    .map(({ member, own, lag }) => {
+      const isKnown = own.every((row) => row.lag !== null)
+      return [clientText(member), own.length, isKnown ? exactText(lag) : "unknown", member.memberId]
+    })
   return tableOr(undefined, ["client", "partitions", "lag", "member id"], rows)
 }
 

@@ -21,6 +21,7 @@ import {
   type Position,
   urgencyOf
 } from "#core/groups/rules/pace.ts"
+import { sumOf } from "#core/model/collections/sum-of.ts"
 import { durationText, plural } from "#core/model/text/formatting.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import { batchBytes, isControl, walkBatches } from "#core/records/batch-header.ts"
@@ -84,20 +85,14 @@ export const surveyGroups = Effect.fnUntraced(function* (
     }
     const remainingMs = first.atMs + observeMs - nowMs
     const isUndecided = ({ groupId, state }: ReadGroup): boolean =>
-      state === "Stable" &&
-      marks
-        .get(groupId)!
-        .values()
-        .some(({ pace }) => pace === "unknown")
+      state === "Stable" && [...marks.get(groupId)!.values()].some(({ pace }) => pace === "unknown")
     pending = remainingMs > 0 ? groups.filter(isUndecided) : []
     if (pending.length === 0) break
     const what = `${plural(pending.length, "group")} with lag for up to ${durationText(observeMs)}`
     if (isFirst) yield* print(`observing ${what} (--observe 0s does not wait)\n`)
     yield* Effect.sleep(Math.min(groupCommandLimits.observePauseMs, remainingMs))
   }
-  return [...reports.values()].sort(
-    (left, right) => sizeOf(right) - sizeOf(left) || NAMES.compare(left.name, right.name)
-  )
+  return [...reports.values()].sort((a, b) => sizeOf(b) - sizeOf(a) || NAMES.compare(a.name, b.name))
 })
 
 const NAMES = new Intl.Collator("en", { numeric: true })
@@ -252,14 +247,9 @@ const reportOf = (
   const rankOf = (row: PartitionReport): number => urgencyOf(row.pace ?? undefined, sizeOf(row))
   const paces = new Set(partitions.map(({ pace }) => pace ?? "unknown"))
   if (isLowerBound) paces.add("unknown")
-  const sum = (field: "lag" | "missedRecords" | "uncommittedRecords"): number =>
-    rows.reduce((total, row) => total + (row[field] ?? 0), 0)
-  const lag = lagFieldsOf({
-    lag: sum("lag"),
-    missed: sum("missedRecords"),
-    uncommitted: sum("uncommittedRecords"),
-    isLowerBound
-  })
+  const sum = (field: "lag" | "missedRecords" | "uncommittedRecords"): number => sumOf(rows, (row) => row[field] ?? 0)
+  const [missed, uncommitted] = [sum("missedRecords"), sum("uncommittedRecords")]
+  const lag = lagFieldsOf({ lag: sum("lag"), missed, uncommitted, isLowerBound })
   return {
     name,
     type,
@@ -268,8 +258,6 @@ const reportOf = (
     problem,
     ...(rows.some((row) => row.lag !== null) ? lag : { lag: null }),
     members: members.map(clientOf),
-    partitions: partitions.sort(
-      (left, right) => rankOf(right) - rankOf(left) || NAMES.compare(placeText(left), placeText(right))
-    )
+    partitions: partitions.sort((a, b) => rankOf(b) - rankOf(a) || NAMES.compare(placeText(a), placeText(b)))
   }
 }

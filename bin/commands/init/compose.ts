@@ -7,7 +7,7 @@
  */
 import { hash } from "node:crypto"
 import { readdirSync, readFileSync } from "node:fs"
-import { Effect, Record } from "effect"
+import { Record } from "effect"
 import { parse, stringify } from "yaml"
 import { DEFAULT_KAFKA_PORT } from "#core/model/host.ts"
 import { packageRoot } from "../../version.ts"
@@ -17,9 +17,8 @@ import { type DatabaseNode } from "./database.ts"
 import { type Deployment, TOPOLOGY_FILE, tokenFileOf, topologyDigestOf } from "./deployment.ts"
 import { clientAddressOf, type Machine } from "./layout.ts"
 import { NETWORK, S3_SECRETS, s3ServiceOf } from "./one-machine.ts"
-import { copy, NODE_FILES, nodeFileNames, within } from "./output-files.ts"
+import { copy, NODE_FILES, nodeFileNames, within, type OutputFile, type Renderer } from "./output-files.ts"
 import { SECRETS_FOLDER } from "./secrets.ts"
-import { type OutputFile, type Renderer } from "./targets.ts"
 import { withSecretsIn } from "./topology.ts"
 
 const TEMPLATES = new URL("terraform/compose/", packageRoot)
@@ -46,12 +45,15 @@ const literal = (text: string): string => text.split("$").join("$$")
 class ComposeFile {
   readonly #templates = parse(readFileSync(new URL("services.yaml", TEMPLATES), "utf8")).services
   readonly #deployment: Deployment
+  readonly #image: string
   readonly #services: Record<string, object> = {}
   readonly #configs: Record<string, { readonly content: string }> = {}
   readonly #volumes: Record<string, object> = {}
 
   constructor(deployment: Deployment) {
     this.#deployment = deployment
+    const { repository, tag, digest } = imageOf(deployment.layout)
+    this.#image = digest === undefined ? `${repository}:${tag}` : `${repository}@${digest}`
   }
 
   /** Adds the service that fills the agents' volume. */
@@ -60,7 +62,7 @@ class ComposeFile {
     // The topology is last, because it refers to the secrets.
     const files = { ...agentSecrets, [TOPOLOGY_FILE]: withSecretsIn(AGENT_FOLDER, topologyText) }
     this.#services["files"] = {
-      image: this.#image(),
+      image: this.#image,
       ...this.#templates.files,
       command: Object.keys(files),
       volumes: [this.#mount("files", AGENT_FOLDER)],
@@ -71,7 +73,7 @@ class ComposeFile {
   addFinish(): void {
     const { topology, topologyText, agentSecrets } = this.#deployment
     this.#services["finish"] = {
-      image: this.#image(),
+      image: this.#image,
       ...this.#templates.finish,
       entrypoint: ["node", "--input-type=module", "--eval", literal(readFileSync(FINISH_SCRIPT, "utf8"))],
       command: [
@@ -88,7 +90,7 @@ class ComposeFile {
     const { host } = clientAddressOf(this.#deployment.layout, machine)
     const identity = [`--region=${machine.region}`, `--name=${machine.address}`, `--advertised-host=${host}`]
     this.#services[name] = {
-      image: this.#image(),
+      image: this.#image,
       ...this.#templates.agent,
       command: ["agent", `--config=${AGENT_FOLDER}/${TOPOLOGY_FILE}`, ...identity, ...flags],
       volumes: [`files:${AGENT_FOLDER}:ro`],
@@ -134,11 +136,6 @@ class ComposeFile {
     ]
   }
 
-  #image(): string {
-    const { repository, tag, digest } = imageOf(this.#deployment.layout)
-    return digest === undefined ? `${repository}:${tag}` : `${repository}@${digest}`
-  }
-
   #mount(volume: string, folder: string): string {
     this.#volumes[volume] = {}
     return `${volume}:${folder}`
@@ -168,42 +165,40 @@ const machineFiles = (deployment: Deployment, machine: Machine): ReadonlyArray<O
   return within(`machines/${machine.address}`, file.toFiles({}, node !== undefined))
 }
 
-export const renderForMachines: Renderer = (deployment, folder) =>
-  Effect.sync(() => ({
-    files: [
-      ...["deploy.sh", "meridian-kernel.service"].map((name) => copy(TEMPLATES, name)),
-      ...deployment.layout.machines.flatMap((machine) => machineFiles(deployment, machine))
-    ],
-    commands: [`${folder}/deploy.sh`]
-  }))
+export const renderForMachines: Renderer = (deployment, folder) => ({
+  files: [
+    ...["deploy.sh", "meridian-kernel.service"].map((name) => copy(TEMPLATES, name)),
+    ...deployment.layout.machines.flatMap((machine) => machineFiles(deployment, machine))
+  ],
+  commands: [`${folder}/deploy.sh`]
+})
 
-export const renderForOneMachine: Renderer = (deployment, folder) =>
-  Effect.sync(() => {
-    const { layout, databaseNodes } = deployment
-    const file = new ComposeFile(deployment)
-    const afterBuckets = Object.fromEntries(
-      layout.regions.map(({ name }) => [s3ServiceOf(name), { condition: "service_healthy" }])
-    )
-    file.addAgentFiles()
-    for (const machine of layout.machines) {
-      const name = machine.region
-      const { host, portOffset } = clientAddressOf(layout, machine)
-      const guests = layout.regions.filter((region) => region.name !== machine.region)
-      const kafkaPorts = [DEFAULT_KAFKA_PORT, ...guests.map(({ guestPort }) => guestPort)]
-      const ports = [
-        ...kafkaPorts.map((port) => `${host}:${port + portOffset}:${port + portOffset}`),
-        `${host}:${HEALTH_DEFAULTS.httpPort + portOffset}:${HEALTH_DEFAULTS.httpPort}`
-      ]
-      const flags = [`--advertised-peer-host=${name}`, `--port-offset=${portOffset}`]
-      file.addAgent(name, machine, flags, { ports, depends_on: { ...AFTER_FILES, ...afterBuckets } })
-      file.addS3(s3ServiceOf(name))
-    }
-    for (const node of databaseNodes) {
-      const fields = { networks: { default: { ipv4_address: node.address } } }
-      file.addDatabase(`database-${node.region}`, node, fields, { "patroni/40-one-machine.yml": ONE_MACHINE_PATRONI })
-    }
-    return {
-      files: file.toFiles({ networks: { default: { ipam: { config: [NETWORK] } } } }, true),
-      commands: [`docker compose --file ${folder}/compose.yaml up --detach --build --wait`]
-    }
-  })
+export const renderForOneMachine: Renderer = (deployment, folder) => {
+  const { layout, databaseNodes } = deployment
+  const file = new ComposeFile(deployment)
+  const afterBuckets = Object.fromEntries(
+    layout.regions.map(({ name }) => [s3ServiceOf(name), { condition: "service_healthy" }])
+  )
+  file.addAgentFiles()
+  for (const machine of layout.machines) {
+    const name = machine.region
+    const { host, portOffset } = clientAddressOf(layout, machine)
+    const guests = layout.regions.filter((region) => region.name !== machine.region)
+    const kafkaPorts = [DEFAULT_KAFKA_PORT, ...guests.map(({ guestPort }) => guestPort)]
+    const ports = [
+      ...kafkaPorts.map((port) => `${host}:${port + portOffset}:${port + portOffset}`),
+      `${host}:${HEALTH_DEFAULTS.httpPort + portOffset}:${HEALTH_DEFAULTS.httpPort}`
+    ]
+    const flags = [`--advertised-peer-host=${name}`, `--port-offset=${portOffset}`]
+    file.addAgent(name, machine, flags, { ports, depends_on: { ...AFTER_FILES, ...afterBuckets } })
+    file.addS3(s3ServiceOf(name))
+  }
+  for (const node of databaseNodes) {
+    const fields = { networks: { default: { ipv4_address: node.address } } }
+    file.addDatabase(`database-${node.region}`, node, fields, { "patroni/40-one-machine.yml": ONE_MACHINE_PATRONI })
+  }
+  return {
+    files: file.toFiles({ networks: { default: { ipam: { config: [NETWORK] } } } }, true),
+    commands: [`docker compose --file ${folder}/compose.yaml up --detach --build --wait`]
+  }
+}

@@ -5,6 +5,7 @@
 import { readFileSync } from "node:fs"
 import { parse, stringify } from "yaml"
 import { packageRoot } from "../../version.ts"
+import { jsonText } from "../shared/output.ts"
 import { type Layout, type Machine } from "./layout.ts"
 import { secretPath, secretReference, type Secrets } from "./secrets.ts"
 
@@ -30,13 +31,11 @@ interface NodeValues extends Machine {
 
 const readSettings = (name: string): string => readFileSync(new URL(`settings/${name}`, DATABASE_MODULE), "utf8")
 
-interface NodeLayout {
+const NODE_LAYOUT: {
   readonly ports: Readonly<Record<string, number>>
   readonly paths: Readonly<Record<string, string>>
   readonly common_name: string
-}
-
-export const NODE_LAYOUT: NodeLayout = parse(readSettings("layout.yaml"))
+} = parse(readSettings("layout.yaml"))
 
 export const renderNodeSettings = (node: NodeValues): Record<"etcd" | "bootstrap" | "patroni", Record<string, any>> => {
   const values = { ...NODE_LAYOUT, ...node }
@@ -79,12 +78,11 @@ export const buildDatabaseNodes = (layout: Layout, secrets: Secrets): ReadonlyAr
       region,
       address,
       files: {
-        "node.json": `${JSON.stringify(node, undefined, 2)}\n`,
+        "node.json": jsonText(node),
         // Patroni reads YAML 1.1, in which an unquoted `on` is a boolean.
-        "patroni/10-cluster.yml": stringify(
-          { ...patroni, ...(region === founder && { bootstrap }) },
-          { version: "1.1" }
-        )
+        "patroni/10-cluster.yml": stringify(region === founder ? { ...patroni, bootstrap } : patroni, {
+          version: "1.1"
+        })
       },
       secrets: {
         "ca.crt": secrets.get(`${DATABASE_CA}.crt`),

@@ -74,9 +74,8 @@ export const buildDeployment = Effect.fnUntraced(function* (
   )
   yield* refuse([...secrets.problems, ...foreign.map(({ kind, name }) => notCopied(`\${${kind}:${name}}`))])
 
-  const references = new Map(
-    yield* Effect.promise(() => readReferences(topologyText, { directory: dir, environment: {} }))
-  )
+  const place = { directory: dir, environment: {} }
+  const references = new Map(yield* Effect.promise(() => readReferences(topologyText, place)))
   for (const [name, text] of secrets.added) references.set(secretReference(name), { text })
   const parsed = parseTopology(topologyText, resolve(file), references)
   yield* refuse(Result.isFailure(parsed) ? inFile(parsed.failure.problems) : [])

@@ -8,7 +8,8 @@ import { jsonText } from "../shared/output.ts"
 import { type Deployment, type Saved, TOPOLOGY_FILE } from "./deployment.ts"
 import { Layout } from "./layout.ts"
 import { SECRETS_FOLDER, type Secrets } from "./secrets.ts"
-import { type OutputFile, TARGETS } from "./targets.ts"
+import { TARGET_NAMES } from "./target-names.ts"
+import { type OutputFile } from "./output-files.ts"
 
 export const CLIENT_FILE = "client.properties"
 const LAYOUT_FILE = "layout.json"
@@ -29,7 +30,7 @@ const readLayout = (file: string): Effect.Effect<Layout, CommandFailed> => {
 export const readSaved = Effect.fnUntraced(function* (dir: string): Effect.fn.Return<Saved | undefined, CommandFailed> {
   const names = yield* attempt(dir, () => listFolder(dir))
   if (!names.includes(LAYOUT_FILE)) {
-    const other = names.find((name) => [TOPOLOGY_FILE, CLIENT_FILE, ...Object.keys(TARGETS)].includes(name))
+    const other = names.find((name) => [TOPOLOGY_FILE, CLIENT_FILE, ...TARGET_NAMES].includes(name))
     if (other === undefined) return undefined
     return yield* invalid(`--dir ${dir} has ${other}, but no ${LAYOUT_FILE} from meridian init: give another directory`)
   }
@@ -53,7 +54,7 @@ export const writeDirectory = (
   dir: string,
   { layout, topologyText, clientText }: Deployment,
   secrets: Secrets,
-  target: { readonly name: string; readonly files: ReadonlyArray<OutputFile> }
+  files: ReadonlyArray<OutputFile>
 ): Effect.Effect<void, CommandFailed> =>
   attempt(dir, () => {
     const write = ({ path, text, kind = "public" }: OutputFile): void => {
@@ -65,13 +66,13 @@ export const writeDirectory = (
     makeDirectories(dir)
     mkdirSync(join(dir, SECRETS_FOLDER), { recursive: true, mode: 0o700 })
     const ignored = readFileSync(join(dir, ".gitignore"), { encoding: "utf8", flag: "a+" }).split(/\r?\n/)
-    for (const name of [SECRETS_FOLDER, CLIENT_FILE, target.name])
+    for (const name of [SECRETS_FOLDER, CLIENT_FILE, layout.target])
       if (!ignored.includes(`/${name}`)) writeFileSync(join(dir, ".gitignore"), `\n/${name}\n`, { flag: "a" })
     for (const [name, text] of secrets.added)
       writeFileSync(join(dir, SECRETS_FOLDER, name), text, { mode: MODES.secret, flag: "wx", flush: true })
     write({ path: TOPOLOGY_FILE, text: topologyText })
     write({ path: CLIENT_FILE, text: clientText, kind: "secret" })
     write({ path: LAYOUT_FILE, text: jsonText(layout) })
-    rmSync(join(dir, target.name), { recursive: true, force: true })
-    for (const file of target.files) write({ ...file, path: join(target.name, file.path) })
+    rmSync(join(dir, layout.target), { recursive: true, force: true })
+    for (const file of files) write({ ...file, path: join(layout.target, file.path) })
   })

@@ -3,14 +3,12 @@
  * region's "machine" is the name of its load balancer.
  */
 import { globSync, readFileSync } from "node:fs"
-import { Effect } from "effect"
 import { parseDocument, stringify } from "yaml"
 import { packageRoot } from "../../version.ts"
 import { containerName, imageOf } from "./containers.ts"
 import { type Deployment } from "./deployment.ts"
 import { type Machine } from "./layout.ts"
-import { copy, within } from "./output-files.ts"
-import { type OutputFile, type Renderer } from "./targets.ts"
+import { copy, type OutputFile, type Renderer } from "./output-files.ts"
 import { withSecretsIn } from "./topology.ts"
 
 const TERRAFORM = new URL("terraform/", packageRoot)
@@ -21,10 +19,7 @@ const FORMAT = { lineWidth: 0, version: "1.1" } as const
 /** npm omits the chart's link to the dashboards, so they are copied from their own folder. */
 const chartFiles = (): ReadonlyArray<OutputFile> => [
   ...globSync(["chart/*.*", "chart/templates/*"], { cwd: TERRAFORM }).map((path) => copy(TERRAFORM, path)),
-  ...within(
-    "chart",
-    globSync("dashboards/*.*", { cwd: TERRAFORM }).map((path) => copy(TERRAFORM, path))
-  )
+  ...globSync("dashboards/*.*", { cwd: TERRAFORM }).map((path) => copy(TERRAFORM, path, `chart/${path}`))
 ]
 
 const secretText = ({ agentSecrets }: Deployment, namespace: string): string =>
@@ -59,23 +54,22 @@ const valuesText = (deployment: Deployment, machine: Machine, namespace: string)
   return values.toString(FORMAT)
 }
 
-export const render: Renderer = (deployment, folder) =>
-  Effect.sync(() => {
-    const { cluster, machines } = deployment.layout
-    const namespace = containerName(cluster)
-    return {
-      files: [
-        ...chartFiles(),
-        { path: "secret.yaml", text: secretText(deployment, namespace), kind: "secret" },
-        ...machines.map((machine) => ({
-          path: `regions/${machine.region}.yaml`,
-          text: valuesText(deployment, machine, namespace)
-        }))
-      ],
-      commands: machines.flatMap((machine) => [
-        // A client-side apply would copy the secrets into an annotation.
-        `kubectl --context ${machine.region} apply --server-side --filename ${folder}/secret.yaml`,
-        `helm --kube-context ${machine.region} --namespace ${namespace} upgrade --install ${releaseOf(machine)} ${folder}/chart --values ${folder}/regions/${machine.region}.yaml --wait`
-      ])
-    }
-  })
+export const renderHelm: Renderer = (deployment, folder) => {
+  const { cluster, machines } = deployment.layout
+  const namespace = containerName(cluster)
+  return {
+    files: [
+      ...chartFiles(),
+      { path: "secret.yaml", text: secretText(deployment, namespace), kind: "secret" },
+      ...machines.map((machine) => ({
+        path: `regions/${machine.region}.yaml`,
+        text: valuesText(deployment, machine, namespace)
+      }))
+    ],
+    commands: machines.flatMap((machine) => [
+      // A client-side apply would copy the secrets into an annotation.
+      `kubectl --context ${machine.region} apply --server-side --filename ${folder}/secret.yaml`,
+      `helm --kube-context ${machine.region} --namespace ${namespace} upgrade --install ${releaseOf(machine)} ${folder}/chart --values ${folder}/regions/${machine.region}.yaml --wait`
+    ])
+  }
+}

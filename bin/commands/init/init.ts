@@ -10,29 +10,25 @@ import { invalid } from "../../process/command-failed.ts"
 import { wrongSettings } from "../../process/topology-file.ts"
 import { linesText, listed, report, textTable } from "../shared/output.ts"
 import { bootstrapServersOf } from "./client-file.ts"
+import { renderForMachines, renderForOneMachine } from "./compose.ts"
 import { targetProblems } from "./containers.ts"
 import { addBucketCredentials, addDatabaseCredentials, type GivenCredentials, readVariables } from "./credentials.ts"
 import { buildDeployment, refuse } from "./deployment.ts"
 import { CLIENT_FILE, readSaved, readSecrets, writeDirectory } from "./directory.ts"
+import type { InitFlags } from "./flags.ts"
+import { renderHelm } from "./helm.ts"
 import { changeProblems, layoutProblems } from "./layout-problems.ts"
 import { changeLayout, emptyLayout, includesMachine, type LayoutChanges } from "./layout.ts"
 import { withOneMachine } from "./one-machine.ts"
 import { askForLayout } from "./questions.ts"
 import { SECRETS_FOLDER, Secrets } from "./secrets.ts"
-import { type TargetName } from "./target-names.ts"
-import { TARGETS } from "./targets.ts"
+import { renderSystemd } from "./systemd.ts"
 
-export interface InitFlags {
-  readonly dir: string
-  readonly target: TargetName | undefined
-  readonly image: string | undefined
-  readonly cluster: string | undefined
-  readonly machines: ReadonlyArray<string>
-  readonly buckets: ReadonlyArray<string>
-  readonly credentials: ReadonlyArray<string>
-  readonly databaseUrl: string | undefined
-  readonly settings: ReadonlyArray<string>
-  readonly removed: ReadonlyArray<string>
+const TARGETS = {
+  systemd: renderSystemd,
+  compose: renderForMachines,
+  "compose-local": renderForOneMachine,
+  helm: renderHelm
 }
 
 const REGION_AND_VALUE = /^(?:\s*([^=:/]+?)\s*=)?\s*(.*?)\s*$/s
@@ -47,7 +43,7 @@ const byRegion = (flag: string, form: string, values: ReadonlyArray<string>) =>
     const [region, value] = splitRegion(written)
     return region === undefined || value === ""
       ? invalid(`${flag} ${showValue(written)}: write REGION=${form}`)
-      : Effect.succeed({ region, value })
+      : Effect.succeed([region, value] as const)
   })
 
 const readChanges = Effect.fnUntraced(function* (flags: InitFlags, isNew: boolean, secrets: Secrets) {
@@ -59,21 +55,12 @@ const readChanges = Effect.fnUntraced(function* (flags: InitFlags, isNew: boolea
   const databaseUrl = flags.databaseUrl && (yield* addDatabaseCredentials(flags.databaseUrl, secrets))
   const isAsking = isNew && flags.machines.length + flags.buckets.length === 0 && process.stdin.isTTY
   const answers = isAsking ? yield* Effect.provide(askForLayout(credentials.length > 0), NodeServices.layer) : undefined
-  const machines = (yield* byRegion("--machine", "ADDRESS", flags.machines)).flatMap(({ region, value }) =>
+  const machines = (yield* byRegion("--machine", "ADDRESS", flags.machines)).flatMap(([region, value]) =>
     value.split(/\s*,\s*/).map((address) => ({ region, address }))
   )
-  const buckets = (yield* byRegion("--bucket", "URL", flags.buckets)).map(({ region, value }) => ({
-    region,
-    url: value
-  }))
-  const changes: LayoutChanges = {
-    cluster: flags.cluster,
-    image: flags.image,
-    machines: answers?.machines ?? machines,
-    buckets: answers?.buckets ?? buckets,
-    databaseUrl,
-    removed: flags.removed
-  }
+  const buckets = (yield* byRegion("--bucket", "URL", flags.buckets)).map(([region, url]) => ({ region, url }))
+  const { cluster, image, removed } = flags
+  const changes: LayoutChanges = { cluster, image, databaseUrl, removed, ...(answers ?? { machines, buckets }) }
   const settings = Object.fromEntries(overrides.map(({ name, value }) => [name, value]))
   return { changes, settings, credentials: [...credentials, ...(answers?.credentials ?? [])] }
 })
@@ -96,9 +83,8 @@ export const run = Effect.fnUntraced(function* (flags: InitFlags) {
   yield* refuse([...targetProblems(layout, changes)])
   yield* refuse([...layoutProblems(layout), ...changeProblems(before, layout, changes, saved?.deployed)])
   const deployment = yield* buildDeployment(layout, settings, { dir, saved, secrets })
-  const render = yield* Effect.promise(TARGETS[target])
-  const { files, commands } = yield* render(deployment, shellWord(join(dir, target)))
-  yield* writeDirectory(dir, deployment, secrets, { name: target, files })
+  const { files, commands } = TARGETS[target](deployment, shellWord(join(dir, target)))
+  yield* writeDirectory(dir, deployment, secrets, files)
 
   const profile = resolve(dir, CLIENT_FILE)
   const result = {
@@ -111,21 +97,18 @@ export const run = Effect.fnUntraced(function* (flags: InitFlags) {
     warnings: topologyWarnings(deployment.topology),
     next: [...commands, `export MERIDIAN_PROFILE=${shellWord(profile)}`, "meridian status"]
   }
-  return yield* report(result, ({ cluster, machines, bootstrapServers, warnings, next }) =>
-    linesText(
-      [
-        `Wrote the cluster ${cluster} to ${dir}. Back up the directory, and keep ${join(dir, SECRETS_FOLDER)} confidential.`
-      ],
-      textTable(
-        ["REGION", "MACHINE", "RUNS"],
-        machines.map(({ region, address, hasDatabase }) => [region, address, hasDatabase ? "agent, database" : "agent"])
-      ),
-      textTable(
-        ["CLIENTS IN", "BOOTSTRAP SERVERS"],
-        bootstrapServers.map(({ region, servers }) => [region, servers])
-      ),
-      listed("Warnings", warnings),
-      listed("Next", next)
-    )
+  const wrote = `Wrote the cluster ${layout.cluster} to ${dir}. Back up the directory, and keep ${join(dir, SECRETS_FOLDER)} confidential.`
+  const runs = result.machines.map((each) => [
+    each.region,
+    each.address,
+    each.hasDatabase ? "agent, database" : "agent"
+  ])
+  const servers = result.bootstrapServers.map((each) => [each.region, each.servers])
+  const tables = [
+    textTable(["REGION", "MACHINE", "RUNS"], runs),
+    textTable(["CLIENTS IN", "BOOTSTRAP SERVERS"], servers)
+  ]
+  return yield* report(result, ({ warnings, next }) =>
+    linesText([wrote], ...tables, listed("Warnings", warnings), listed("Next", next))
   )
 })

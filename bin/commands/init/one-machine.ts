@@ -1,4 +1,5 @@
 /** The layout of the target `compose-local`: three regions in one Docker network, each with its own S3 server. */
+import { Record } from "effect"
 import { changeLayout, type Layout } from "./layout.ts"
 import { secretReference, type Secrets } from "./secrets.ts"
 
@@ -23,9 +24,6 @@ export const withOneMachine = (layout: Layout, secrets: Secrets): Layout => {
     removed: []
   })
   for (const name of Object.values(S3_SECRETS)) secrets.addRandom(name)
-  const credentials = {
-    accessKeyId: secretReference(S3_SECRETS.accessKeyId),
-    secretAccessKey: secretReference(S3_SECRETS.secretAccessKey)
-  }
+  const credentials = Record.map(S3_SECRETS, secretReference)
   return { ...filled, regions: filled.regions.map((region) => ({ ...region, credentials })) }
 }

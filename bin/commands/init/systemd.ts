@@ -4,14 +4,12 @@
  */
 import { readdirSync } from "node:fs"
 import { fileURLToPath } from "node:url"
-import { Effect } from "effect"
 import { packageRoot } from "../../version.ts"
 import { type DatabaseNode } from "./database.ts"
 import { type Deployment, TOPOLOGY_FILE, tokenFileOf, topologyDigestOf } from "./deployment.ts"
 import { type Layout, type Machine } from "./layout.ts"
-import { copy, NODE_FILES, nodeFileNames, within } from "./output-files.ts"
+import { copy, NODE_FILES, nodeFileNames, within, type OutputFile, type Renderer } from "./output-files.ts"
 import { SECRETS_FOLDER } from "./secrets.ts"
-import { type OutputFile, type Renderer } from "./targets.ts"
 
 const TEMPLATES = new URL("terraform/systemd/", packageRoot)
 
@@ -67,12 +65,11 @@ const machineFiles = (deployment: Deployment, machine: Machine): ReadonlyArray<O
   ])
 }
 
-export const render: Renderer = (deployment, folder) =>
-  Effect.sync(() => ({
-    files: [
-      ...["deploy.sh", "pack-program.sh"].map((name) => copy(TEMPLATES, name)),
-      { path: "program-path", text: `${fileURLToPath(packageRoot)}\n` },
-      ...deployment.layout.machines.flatMap((machine) => machineFiles(deployment, machine))
-    ],
-    commands: [`${folder}/deploy.sh`]
-  }))
+export const renderSystemd: Renderer = (deployment, folder) => ({
+  files: [
+    ...["deploy.sh", "pack-program.sh"].map((name) => copy(TEMPLATES, name)),
+    { path: "program-path", text: `${fileURLToPath(packageRoot)}\n` },
+    ...deployment.layout.machines.flatMap((machine) => machineFiles(deployment, machine))
+  ],
+  commands: [`${folder}/deploy.sh`]
+})

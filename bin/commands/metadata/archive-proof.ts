@@ -4,7 +4,7 @@
  * The proof opens the archive as a rebuild does, from the buckets alone. It replays the archive up to the row at which
  * it has read the live log, and compares the log states, the index pages and the segment lists.
  */
-import { Effect, Result, type Scope } from "effect"
+import { Effect, Result } from "effect"
 import * as MemoryMetadata from "#backends/metadata/memory.ts"
 import { type MetadataStore } from "#core/ports/metadata-store.ts"
 import { monotonicMs } from "#core/runtime/monotonic.ts"
@@ -37,9 +37,7 @@ export const proveArchive = (parts: ProofParts): Effect.Effect<Proof, CommandFai
  * The agents may replace the base that an attempt is reading. They then trim it, and need not archive the rows between the
  * two bases. That is no gap, and the next attempt reads the newer base.
  */
-const proveRepeatedly = Effect.fnUntraced(function* (
-  parts: ProofParts
-): Effect.fn.Return<Proof, RecoveryError, Scope.Scope> {
+const proveRepeatedly = Effect.fnUntraced(function* (parts: ProofParts) {
   const access = yield* openOfflineAccess(parts)
   for (let attempt = 1; attempt <= archiveLimits.proofAttemptsMax; attempt += 1) {
     // The base is chosen first, so that it is not ahead of the live log state.

@@ -80,10 +80,8 @@ const findExposure = Effect.fnUntraced(function* (topology: Topology) {
   if (!lacksProtection(topology)) return undefined
   const log = yield* Effect.option(Effect.flatMap(openToRead(topology, "report"), openLog))
   if (log._tag === "None") return undefined
-  const check = requireProtection(
-    custodyIn(topology.bucketSets, () => []),
-    log.value.tail.state
-  )
+  const custody = custodyIn(topology.bucketSets, () => [])
+  const check = requireProtection(custody, log.value.tail.state)
   return yield* Effect.match(check, { onSuccess: () => undefined, onFailure: ({ message }) => message })
 })
 
@@ -92,10 +90,8 @@ const checkServers = Effect.fnUntraced(function* (topology: Topology, metadata: 
   const checkBuckets = yield* Effect.cached(findBucketProblem(topology))
   const servers: Array<{ address: string; state: string; problem: string | undefined; found?: Inspection }> = []
   let weakness: string | undefined
-  const endpoints = metadata.endpoints.map((each) => ({
-    ...each,
-    password: passwordOf(each, metadata.passwordCommand)
-  }))
+  const { passwordCommand } = metadata
+  const endpoints = metadata.endpoints.map((each) => ({ ...each, password: passwordOf(each, passwordCommand) }))
   const surveyed = yield* survey(endpoints)
   // If the endpoints of several regions accept writes, they are proxies, whose regions say nothing about the primary.
   const isProxied = new Set(surveyed.flatMap(({ state, region }) => (state === "primary" && region) || [])).size > 1
@@ -106,11 +102,8 @@ const checkServers = Effect.fnUntraced(function* (topology: Topology, metadata: 
     if (state !== "primary") {
       const problem = server.problem ?? `${address} is a standby (${endpoint.field}): also specify the primary server`
       servers.push({ address, state, problem })
-      yield* print(
-        server.state === "standby"
-          ? "  a standby: agents use it after its promotion\n"
-          : `  cannot be used: ${server.problem}\n`
-      )
+      const standby = "a standby: agents use it after its promotion"
+      yield* print(`  ${state === "standby" ? standby : `cannot be used: ${server.problem}`}\n`)
       continue
     }
     const outcome = yield* Effect.result(inspect(endpoint, databaseRegions(topology)))
@@ -203,14 +196,11 @@ const usableText = (found: Inspection): string => {
   return `can be used: ${version === 0 ? "the first agent creates" : "the next agent to start upgrades"} the tables`
 }
 
+const NO_STANDBY = "no synchronous standby, so a failover can lose acknowledged writes: set synchronous_standby_names"
+
 const replicationRows = ({ waitsFor, connected }: Replication): ReadonlyArray<Row> => [
   ["standbys", connected.join(", ") || "none connected"],
-  [
-    "commits",
-    waitsFor === ""
-      ? "wait for no synchronous standby, so a failover can lose acknowledged writes: set synchronous_standby_names"
-      : `wait for a synchronous standby: ${waitsFor}`
-  ]
+  ["commits", `wait for ${waitsFor === "" ? NO_STANDBY : `a synchronous standby: ${waitsFor}`}`]
 ]
 
 const survivalRows = ({ actual }: InspectedSurvival): ReadonlyArray<Row> => {
@@ -226,8 +216,4 @@ const survivalRows = ({ actual }: InspectedSurvival): ReadonlyArray<Row> => {
 }
 
 const serverText = ({ version, isEncrypted, isPooled }: Inspection): string =>
-  [
-    version.split(" ").slice(0, 2).join(" "),
-    isEncrypted ? "TLS" : "not encrypted",
-    ...(isPooled ? ["behind a connection pooler"] : [])
-  ].join(", ")
+  `${version.split(" ", 2).join(" ")}, ${isEncrypted ? "TLS" : "not encrypted"}${isPooled ? ", behind a connection pooler" : ""}`

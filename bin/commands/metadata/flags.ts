@@ -1,6 +1,6 @@
 /** The flags and help of `meridian metadata`. */
 import { Flag } from "effect/cli"
-import { command, commandGroup, listedIn } from "../shared/command.ts"
+import { command, commandGroup, listedIn, type Flags } from "../shared/command.ts"
 import {
   config,
   dryRun,
@@ -13,13 +13,14 @@ import {
 } from "../shared/common-flags.ts"
 
 const load = () => import("./metadata.ts")
+const loadArchive = () => import("./recover-command.ts")
 
 const migrate = command("migrate", {
   summary: "Creates the tables, or upgrades them to the current schema",
   changes: "irreversibly",
   examples: ["meridian metadata migrate --config topology.yaml"],
   flags: { config, dryRun: dryRun("whether the tables would be created or upgraded") },
-  run: async (flags) => (await load()).migrate(flags)
+  run: async (flags) => (await load()).migrate(flags.config, flags.dryRun)
 })
 
 const status = command("status", {
@@ -45,16 +46,19 @@ const check = command("check", {
       "Instead, proves that the archive in the buckets would rebuild this database; exits with 1 if not"
     )
   },
-  run: async (flags) =>
-    flags.archive
-      ? (await import("./check-archive.ts")).checkArchive(flags.config)
-      : (await import("./check.ts")).check(flags.config)
+  run: async ({ archive, config }) =>
+    archive ? (await loadArchive()).checkArchive(config) : (await import("./check.ts")).check(config)
 })
 
-const acceptGaps = toggle(
-  "accept-gaps",
-  "With --accept: continues although the verdict is incomplete, and salvages the records that the buckets have"
-)
+const recoveryFlags = (accepted: string) => ({
+  config,
+  dryRun: dryRun("the verdict, and what would be restored (the default)"),
+  accept: toggle("accept", accepted),
+  acceptGaps: toggle(
+    "accept-gaps",
+    "With --accept: continues although the verdict is incomplete, and salvages the records that the buckets have"
+  )
+})
 
 const topicName = repeated(
   "topic-name",
@@ -71,13 +75,10 @@ const rebuild = command("rebuild", {
     "meridian metadata rebuild --config topology.yaml --accept"
   ],
   flags: {
-    config,
-    dryRun: dryRun("the verdict, and what would be restored (the default)"),
-    accept: toggle("accept", "Fills the database. Agents can no longer use any earlier database of the cluster"),
-    acceptGaps,
+    ...recoveryFlags("Fills the database. Agents can no longer use any earlier database of the cluster"),
     topicName
   },
-  run: async (flags) => (await import("./recover-command.ts")).run({ ...flags, command: "rebuild" })
+  run: async (flags) => (await loadArchive()).run({ ...flags, command: "rebuild" })
 })
 
 const recover = command("recover", {
@@ -89,18 +90,32 @@ const recover = command("recover", {
     "meridian metadata recover --config topology.yaml --accept"
   ],
   flags: {
-    config,
-    dryRun: dryRun("the verdict, and what would be restored (the default)"),
-    accept: toggle("accept", "Adds the archived rows that the database lacks, and allows agents to start again"),
-    acceptGaps,
+    ...recoveryFlags("Adds the archived rows that the database lacks, and allows agents to start again"),
     withoutArchive: toggle(
       "without-archive",
       "Continues from the database alone, and gives up the changes that only the archive has. Use it if the archive is damaged"
     ),
     topicName
   },
-  run: async (flags) => (await import("./recover-command.ts")).run(flags)
+  run: async (flags) => (await loadArchive()).run(flags)
 })
+
+export type RefusedFlags = Flags<typeof refusedFlags>
+const refusedFlags = {
+  config,
+  exportFile: optional(
+    text("export", "FILE"),
+    "New file that gets one line of JSON for each record, with keys and values in base64"
+  ),
+  topics: topicPatterns("topic", 0, "to list or export, or a topic's id (default: all)"),
+  set: optional(
+    text("set"),
+    "Bucket set to list or export (default: all). Pinned records are exported only with their set, local=REGION"
+  ),
+  isDelete: toggle("delete", "Deletes all of these records from all buckets; needs --accept"),
+  dryRun: dryRun("what would be exported or deleted"),
+  accept: toggle("accept", "Confirm that the records are deleted for good")
+}
 
 const refused = command("refused", {
   summary:
@@ -111,21 +126,7 @@ const refused = command("refused", {
     "meridian metadata refused --config topology.yaml --export refused.jsonl --topic orders",
     "meridian metadata refused --config topology.yaml --delete --accept"
   ],
-  flags: {
-    config,
-    exportFile: optional(
-      text("export").pipe(Flag.withMetavar("FILE")),
-      "New file that gets one line of JSON for each record, with keys and values in base64"
-    ),
-    topics: topicPatterns("topic", 0, "to list or export, or a topic's id (default: all)"),
-    set: optional(
-      text("set"),
-      "Bucket set to list or export (default: all). Pinned records are exported only with their set, local=REGION"
-    ),
-    isDelete: toggle("delete", "Deletes all of these records from all buckets; needs --accept"),
-    dryRun: dryRun("what would be exported or deleted"),
-    accept: toggle("accept", "Confirm that the records are deleted for good")
-  },
+  flags: refusedFlags,
   run: async (flags) => (await import("./refused/refused.ts")).run(flags)
 })
 

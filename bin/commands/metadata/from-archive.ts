@@ -109,7 +109,7 @@ const openRun = Effect.fnUntraced(function* (
   if (flags.accept && existing !== undefined) yield* requireNoAgents(existing)
   const declared = yield* openOfflineAccess(cluster)
   const access = yield* chooseAccess(cluster, declared)
-  const opening = step(report, { label: "opening the archive" }, openArchive(access))
+  const opening = step(report, "opening the archive", openArchive(access))
   const archive = flags.withoutArchive === true ? undefined : yield* opening
   const run = { cluster, flags, report, succession: makeSuccession(cluster, access, archive) }
   if (archive === undefined) {
@@ -118,7 +118,7 @@ const openRun = Effect.fnUntraced(function* (
     return { ...run, source: undefined, standing: "current" }
   }
   const scratch = yield* MemoryMetadata.make
-  const view = yield* step(report, { label: "reading the archive" }, openView(archive, { scratch, pageRuns }))
+  const view = yield* step(report, "reading the archive", openView(archive, { scratch, pageRuns }))
   if (access !== declared && !access.buckets.hasSameMembers((yield* openOfflineAccess(cluster, view.state)).buckets))
     return yield* failed(OUTDATED_QUORUM)
   yield* requireNoForgedAccess(cluster, view.state)
@@ -139,7 +139,7 @@ const UNFINISHED_LOAD =
 
 const recover = Effect.fnUntraced(function* (run: Run): Recovering {
   const { cluster, flags, report, source, standing } = run
-  if (isReplaced(run)) yield* verifyParts(source!, report)
+  if (isReplaced(run)) yield* countedStep(report, "verifying the archive", verifyParts(source!))
   const log = yield* openEnd(run, standing === "current" ? cluster.existing! : source!.view.store)
   yield* requireQuorum(log)
   for (const name of findAdmitted(log, log.tail.state).keys())
@@ -165,7 +165,7 @@ const lacksConsent = ({ acceptGaps }: RecoverFlags, { kind }: Verdict): boolean 
 
 const openEnd = Effect.fnUntraced(function* (run: Run, store: Store): Recovering<OpenedLog> {
   const { cluster, flags, report, source, standing } = run
-  const { tail } = yield* step(report, { label: "reading the log" }, openLog(store, "up to a hole"))
+  const { tail } = yield* step(report, "reading the log", openLog(store, "up to a hole"))
   const topicNames = parseTopicNames(flags.topicName ?? [], tail.state)
   if (typeof topicNames === "string") return yield* invalid(topicNames)
   const followsArchive = source !== undefined && (source.view.gap === undefined || standing === "current")
@@ -180,10 +180,8 @@ const judge = Effect.fnUntraced(function* (
 ): Recovering<Verdict> {
   const recorded = standing === "current" ? yield* readVerdict(store, SHARD) : undefined
   if (recorded !== undefined && (source !== undefined || recorded.kind === "incomplete")) return recorded
-  return yield* findVerdict(
-    { archive: source?.archive, ignoresArchive: flags.withoutArchive === true, gap, buckets },
-    tail.state
-  )
+  const evidence = { archive: source?.archive, ignoresArchive: flags.withoutArchive === true, gap, buckets }
+  return yield* findVerdict(evidence, tail.state)
 })
 
 const reportVerdict = Effect.fnUntraced(function* (run: Run, log: OpenedLog, verdict: Verdict): Recovering {
@@ -228,13 +226,8 @@ const requireNamesUsed = Effect.fnUntraced(function* (log: OpenedLog, verdict: I
   )
 })
 
-interface Restored {
-  readonly final: OpenedLog
-  readonly gap: string | undefined
-}
-
 /** A database that has all archived rows may be a copy or a promoted standby, whose original still has agents. */
-const takeOver = Effect.fnUntraced(function* (run: Run, log: OpenedLog): Recovering<Restored> {
+const takeOver = Effect.fnUntraced(function* (run: Run, log: OpenedLog) {
   const { source, succession } = run
   const { store, tail } = log
   yield* Effect.andThen(requireNoAgents(store), openLoss(store, SHARD))
@@ -249,7 +242,7 @@ const takeOver = Effect.fnUntraced(function* (run: Run, log: OpenedLog): Recover
 })
 
 /** Gives the database the archived rows that it lacks. */
-const restore = Effect.fnUntraced(function* (run: Run, source: Source): Recovering<Restored> {
+const restore = Effect.fnUntraced(function* (run: Run, source: Source) {
   const { cluster, flags, report } = run
   const { archive, view } = source
   const store = cluster.existing ?? (yield* cluster.create)
@@ -267,7 +260,7 @@ const restore = Effect.fnUntraced(function* (run: Run, source: Source): Recoveri
   const target = { store, state, pageRuns: cluster.pageRuns }
   const replay = readLog(archive, { from: state }, (rows) => replayRows(target, rows, true))
   const detail = (): string => `row ${state.seq} of ${view.state.seq}`
-  const { end, gap } = yield* step(report, { label: "replaying the archive", detail }, replay)
+  const { end, gap } = yield* step(report, "replaying the archive", replay, detail)
   yield* requireNoForgedAccess(cluster, state)
   if ((yield* readNewestBase(archive)).seq > end.seq) return yield* failed(HAS_GROWN)
   if (gap !== undefined && end.seq < view.state.seq)
@@ -345,20 +338,14 @@ const inspectDatabase = Effect.fnUntraced(function* (
   )
 })
 
-const verifyParts = ({ archive, view }: Source, report: Report): Effect.Effect<void, RecoveryError> =>
-  countedStep(
-    report,
-    "verifying the archive",
-    Effect.fnUntraced(function* (onProgress) {
-      const parts = yield* view.reader.readAllParts()
-      let done = 0
-      const count = (): void => onProgress((done += 1), parts.length)
-      yield* Effect.forEach(parts, (part) => Effect.map(readPart(archive.buckets, part), count), {
-        concurrency: archiveLimits.objectsInFlight,
-        discard: true
-      })
-    })
-  )
+const verifyParts = ({ archive, view }: Source) =>
+  Effect.fnUntraced(function* (onProgress: (done: number, total: number) => void) {
+    const parts = yield* view.reader.readAllParts()
+    let done = 0
+    const count = (): void => onProgress((done += 1), parts.length)
+    const options = { concurrency: archiveLimits.objectsInFlight, discard: true }
+    yield* Effect.forEach(parts, (part) => Effect.map(readPart(archive.buckets, part), count), options)
+  })
 
 const readEnd = ({ archive, view }: Source) =>
   Effect.zipWith(

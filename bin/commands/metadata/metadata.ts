@@ -9,7 +9,6 @@ import { dirname } from "node:path"
 import { Effect, type Scope } from "effect"
 import { type DialectName } from "#backends/metadata/postgres/dialect.ts"
 import { LOG_TTL_SQL, type RegionConfig, regionConfigText } from "#backends/metadata/postgres/region-config.ts"
-import { type SchemaState } from "#backends/metadata/postgres/migrator.ts"
 import * as SqliteMetadata from "#backends/metadata/sqlite/store.ts"
 import { causeText } from "#core/model/text/cause-text.ts"
 import { type MetadataStore } from "#core/ports/metadata-store.ts"
@@ -24,11 +23,7 @@ import { PLAYGROUND_REGIONS } from "../playground/plan.ts"
 import { dryRunNote, type Lines, linesText, quietly, report } from "../shared/output.ts"
 import { readStatus, statusText } from "./status-text.ts"
 
-export const migrate = Effect.fnUntraced(function* (flags: {
-  readonly config: TopologySource
-  readonly dryRun: boolean
-}) {
-  const { config, dryRun: isDryRun } = flags
+export const migrate = Effect.fnUntraced(function* (config: TopologySource, isDryRun: boolean) {
   const topology = yield* readTopology(config)
   const { metadata } = topology
   const reportSteps = (steps: Lines, problem?: string) =>
@@ -92,13 +87,8 @@ const databaseOf = (topology: Topology): typeof EXAMPLE => {
 const explainServer = ({ cause }: { readonly cause: unknown }): CommandFailed =>
   invalid(`the metadata database: ${causeText(cause)}`)
 
-const openFile = (
-  metadata: Extract<MetadataLocation, { readonly kind: "sqlite" }>
-): Effect.Effect<MetadataStore["Service"], CommandFailed, Scope.Scope> =>
-  Effect.mapError(
-    SqliteMetadata.make({ file: metadata.file, fsync: metadata.fsync, ...threadProgram("sqlite-worker") }),
-    explainMetadata
-  )
+const openFile = ({ file, fsync }: Extract<MetadataLocation, { readonly kind: "sqlite" }>) =>
+  Effect.mapError(SqliteMetadata.make({ file, fsync, ...threadProgram("sqlite-worker") }), explainMetadata)
 
 /** A command that only prints a `report` does not wait for a standby. A `recovery` fails if a standby is promoted. */
 type Use = "action" | "report" | "recovery"
@@ -112,30 +102,16 @@ export const openToRead = Effect.fnUntraced(function* (
   use: Use = "action"
 ): Effect.fn.Return<MetadataStore["Service"], CommandFailed, Scope.Scope> {
   const { metadata } = topology
-  switch (metadata.kind) {
-    case "memory":
-      return yield* invalid(IN_MEMORY)
-    case "sqlite":
-      if (!existsSync(metadata.file)) {
-        return yield* invalid(
-          `the metadata database ${metadata.file} does not exist: correct metadata.url, or run \`meridian metadata rebuild\` if it is lost. ` +
-            "For a new cluster, start an agent or run `meridian metadata migrate`"
-        )
-      }
-      return yield* openFile(metadata)
-    case "postgres":
-      return yield* requireUsable(yield* connect(topology, use), topology)
-  }
+  if (metadata.kind === "memory") return yield* invalid(IN_MEMORY)
+  if (metadata.kind === "postgres") return yield* requireUsable(yield* connect(topology, use), topology)
+  if (existsSync(metadata.file)) return yield* openFile(metadata)
+  return yield* invalid(
+    `the metadata database ${metadata.file} does not exist: correct metadata.url, or run \`meridian metadata rebuild\` if it is lost. ` +
+      "For a new cluster, start an agent or run `meridian metadata migrate`"
+  )
 })
 
-interface Connected extends SchemaState {
-  readonly store: MetadataStore["Service"]
-}
-
-const connect = Effect.fnUntraced(function* (
-  topology: Topology,
-  use: Use
-): Effect.fn.Return<Connected, CommandFailed, Scope.Scope> {
+const connect = Effect.fnUntraced(function* (topology: Topology, use: Use) {
   const postgres = yield* openPostgres(topology, topology.home)
   const schema = yield* Effect.mapError(postgres.schema, explainServer)
   if (use === "recovery") yield* postgres.stopAtFailover
@@ -143,7 +119,7 @@ const connect = Effect.fnUntraced(function* (
 })
 
 const requireUsable = (
-  { version, versionKnown, identity, store }: Connected,
+  { version, versionKnown, identity, store }: Effect.Success<ReturnType<typeof connect>>,
   { cluster }: Topology
 ): Effect.Effect<MetadataStore["Service"], CommandFailed> => {
   if (version < versionKnown) {

@@ -10,8 +10,9 @@ export type Report = (text: string, verdict?: Verdict) => Effect.Effect<void>
 /** Reports the step at intervals for as long as it runs. `detail` describes how far it has come. */
 export const step = <A, E, R>(
   report: Report,
-  { label, detail }: { readonly label: string; readonly detail?: () => string },
-  work: Effect.Effect<A, E, R>
+  label: string,
+  work: Effect.Effect<A, E, R>,
+  detail?: () => string
 ): Effect.Effect<A, E, R> =>
   Effect.suspend(() => {
     let elapsedMs = 0
@@ -29,9 +30,6 @@ export const countedStep = <A, E>(
   work: (onProgress: (done: number, total: number) => void) => Effect.Effect<A, E>
 ): Effect.Effect<A, E> => {
   let ratio = 0
-  return step(
-    report,
-    { label, detail: () => percentText(ratio) },
-    work((done, total) => void (ratio = done / total))
-  )
+  const counting = work((done, total) => void (ratio = done / total))
+  return step(report, label, counting, () => percentText(ratio))
 }

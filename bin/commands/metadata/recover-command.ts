@@ -1,18 +1,20 @@
-/** `meridian metadata recover | rebuild`: opens the database and the buckets, and runs from-archive.ts on them. */
+/** `meridian metadata recover | rebuild | check --archive`: opens the database and the buckets for the archive's readers. */
 import { setFlagsFromString } from "node:v8"
 import { Effect, Result, Scope } from "effect"
 import * as Entropy from "#backends/entropy.ts"
 import { isoTime } from "#core/model/text/formatting.ts"
 import { Entropy as EntropyPort } from "#core/ports/entropy.ts"
-import { type MetadataStore } from "#core/ports/metadata-store.ts"
 import { type Topology } from "#regions/topology/topology.ts"
+import { type FoundBucket } from "#replication/copies/scrub/full-scrub.ts"
 import { type Verdict } from "#replication/recovery/verdict.ts"
 import { type CommandFailed, explainMetadata, failed, invalid } from "../../process/command-failed.ts"
 import { readTopology } from "../../process/topology-file.ts"
+import { type TopologySource } from "../../process/topology-source.ts"
 import { readKeyCustody } from "../../security/agent-credentials.ts"
 import { openAll, openOfOneCluster } from "../shared/offline-buckets.ts"
 import { openLog } from "../shared/offline-log.ts"
-import { print, quietly, report as printReport } from "../shared/output.ts"
+import { print, quietly, report as printReport, linesText, listed } from "../shared/output.ts"
+import { proveArchive } from "./archive-proof.ts"
 import { hasLog, recoverFromArchive } from "./from-archive.ts"
 import { openIfPresent, openOrCreate, openToRead } from "./metadata.ts"
 import { type Report } from "./progress.ts"
@@ -52,31 +54,24 @@ export const recover = Effect.fnUntraced(function* (
   // The promotion may have been a mistake, and the rows are not lost while the replaced primary has them.
   const secondPrimary = flags.accept && existing && (yield* Effect.mapError(existing.verifyPrimary, explainMetadata))
   if (typeof secondPrimary === "string") return yield* failed(secondPrimary)
-  const found = yield* openBuckets(declared, flags.command === "rebuild" ? undefined : existing, !flags.accept)
-  for (const { name, problem } of found)
-    if (problem !== undefined) yield* report(`bucket ${name} is skipped: ${problem}\n`)
+  // Without a log, only the buckets' own identities show which cluster they belong to.
+  const usesLog = flags.command !== "rebuild" && existing && (yield* Effect.mapError(hasLog(existing), explainMetadata))
+  const found = usesLog
+    ? yield* openAll(declared, yield* openLog(existing, "up to a hole"), !flags.accept)
+    : yield* openOfOneCluster(declared, !flags.accept)
   const create = Scope.provide(openOrCreate(declared), yield* Effect.scope)
-  const { home: region, settings } = declared
-  const cluster = {
-    declared,
-    region,
-    buckets: found.flatMap(({ bucket }) => bucket ?? []),
-    entropy: yield* Effect.provide(EntropyPort, Entropy.layer),
-    custody: yield* readKeyCustody(declared),
-    freeDelayMs: settings.freeDelayMs
-  }
-  yield* recoverFromArchive({ ...cluster, existing, create }, flags, report)
+  const parts = yield* readParts(declared, found, report)
+  const cluster = { ...parts, region: declared.home, freeDelayMs: declared.settings.freeDelayMs, existing, create }
+  yield* recoverFromArchive(cluster, flags, report)
 })
 
-/** Without a log, only the buckets' own identities show which cluster they belong to. */
-const openBuckets = Effect.fnUntraced(function* (
-  topology: Topology,
-  store: MetadataStore["Service"] | undefined,
-  isDryRun: boolean
-) {
-  if (store === undefined || !(yield* Effect.mapError(hasLog(store), explainMetadata)))
-    return yield* openOfOneCluster(topology, isDryRun)
-  return yield* openAll(topology, yield* openLog(store, "up to a hole"), isDryRun)
+/** Reports the buckets that are skipped, and returns what a reader of the archive needs. */
+const readParts = Effect.fnUntraced(function* (declared: Topology, found: ReadonlyArray<FoundBucket>, report: Report) {
+  for (const { name, problem } of found)
+    if (problem !== undefined) yield* report(`bucket ${name} is skipped: ${problem}\n`)
+  const buckets = found.flatMap(({ bucket }) => bucket ?? [])
+  const entropy = yield* Effect.provide(EntropyPort, Entropy.layer)
+  return { declared, buckets, entropy, custody: yield* readKeyCustody(declared) }
 })
 
 /**
@@ -87,3 +82,19 @@ const openBuckets = Effect.fnUntraced(function* (
 const keepHeapSmall: Effect.Effect<void> = Effect.sync(() =>
   setFlagsFromString("--optimize-for-size --heap-growing-percent=10")
 )
+
+/** It changes nothing, and agents may be running. */
+export const checkArchive = Effect.fnUntraced(function* (config: TopologySource) {
+  const declared = yield* readTopology(config)
+  const store = yield* openToRead(declared, "report")
+  const parts = yield* readParts(declared, yield* openAll(declared, yield* openLog(store), true), print)
+  yield* print("comparing the archive with the database\n")
+  const proof = yield* proveArchive({ ...parts, store })
+  const { timeline, seq, pages, lists, differences } = proof
+  const isEqual = differences.length === 0
+  const compared = `compared the log state at row ${seq} of timeline ${timeline}, ${pages} index pages and ${lists} segment lists`
+  const verdict = isEqual ? ["the archive rebuilds the database"] : listed("differences", differences)
+  const fix =
+    "the archive differs from the database: stop the agents, and run `meridian metadata recover --without-archive --accept --accept-gaps`, which writes it again"
+  return yield* printReport({ isEqual, ...proof }, () => linesText([compared, ...verdict]), isEqual ? undefined : fix)
+}, quietly)

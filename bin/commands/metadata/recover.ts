@@ -80,25 +80,21 @@ export const continueLog = Effect.fnUntraced(function* (
   const logEndMs = state.timeMs
   const recovery = yield* makeRecovery(log, false)
   yield* recordVerdict(store, { shard: SHARD, loss: open.found }, verdict)
-  yield* step(
-    report,
-    { label: "starting a timeline" },
-    Effect.andThen(recovery.begin, succession.begin(state, recovery))
-  )
+  yield* step(report, "starting a timeline", Effect.andThen(recovery.begin, succession.begin(state, recovery)))
   // A full scrub copies the older segments to the new members.
   if (findAdmitted(log, state).size > 0)
     yield* store.noteProgress({ name: WALK_REQUESTED, value: Math.ceil(yield* store.now) })
   yield* admitBuckets(log, state, recovery)
   if (verdict.kind === "incomplete")
     yield* report(yield* makeUpForLoss(log, { recovery, verdict, isDryRun: false, isResumed }))
-  yield* step(report, { label: "writing a checkpoint" }, recovery.checkpoint)
+  yield* step(report, "writing a checkpoint", recovery.checkpoint)
   // A resumed command no longer knows when the original log ended, so it checks all garbage.
   const relist = relistLiveGarbage({ store, state, bucketSets: setsOf(log) }, isResumed ? 0 : logEndMs)
-  yield* Effect.catchTag(step(report, { label: "checking the garbage" }, relist), "IndexUnreadable", (error) =>
+  yield* Effect.catchTag(step(report, "checking the garbage", relist), "IndexUnreadable", (error) =>
     report(`could not check whether segments that are listed as garbage are live again: ${error.message}\n`)
   )
   yield* adoptRestoreGuards(store, buckets)
-  yield* step(report, { label: "archiving the database" }, succession.finish({ store, state }))
+  yield* step(report, "archiving the database", succession.finish({ store, state }))
   yield* acceptLoss(store, SHARD, open)
   yield* report("agents can start now\n")
 })
@@ -123,11 +119,11 @@ const makeUpForLoss = Effect.fnUntraced(function* (log: OpenedLog, attempt: Atte
     Precautions.fenceTransactions(parts),
     Precautions.skipOffsets(parts)
   ])
-  yield* step(report, { label: "aborting transactions and skipping offsets" }, prepare)
-  yield* step(report, { label: "salvaging segments", detail: () => ledger.progressText() }, salvage(parts))
+  yield* step(report, "aborting transactions and skipping offsets", prepare)
+  yield* step(report, "salvaging segments", salvage(parts), () => ledger.progressText())
   // The topics that the salvage has created need floors too.
   yield* Precautions.protectShareStarts(parts, { hasAllConfigs: followsArchive, isResumed: true })
-  yield* step(report, { label: "ending reverse feeds" }, endFeeds(parts))
+  yield* step(report, "ending reverse feeds", endFeeds(parts))
   return ledger.lines(skipCount).join("\n") + "\n"
 })
 
@@ -135,7 +131,7 @@ const makeUpForLoss = Effect.fnUntraced(function* (log: OpenedLog, attempt: Atte
 export const discardAfterEnd = Effect.fnUntraced(function* ({ store, tail, declared, report }: OpenedLog): Recovering {
   const lists = { store, state: tail.state, bucketSets: deriveAllSets(declared, new Map()) }
   const deleteLists = Effect.andThen(resetCollection({ store, shard: SHARD }), deleteLostLists(lists))
-  yield* step(report, { label: "checking the segment lists" }, deleteLists)
+  yield* step(report, "checking the segment lists", deleteLists)
   const deleted = yield* countedStep(report, "checking the index", (onProgress) => cutAfter(store, tail, onProgress))
   if (deleted > 0) yield* report(`${deleted} rows after a hole in the log were deleted\n`)
 })

@@ -1,6 +1,6 @@
 /** The flags and help of `meridian mirror`. */
 import { Flag } from "effect/cli"
-import { command, commandGroup, handledBy, listedIn } from "../shared/command.ts"
+import { command, commandGroup, handledBy, listedIn, type Flags } from "../shared/command.ts"
 import { argument, clusterFlags, dryRun, optional, text, toggle, topicPatterns } from "../shared/common-flags.ts"
 
 const load = () => import("./mirror.ts")
@@ -21,23 +21,26 @@ const withoutSource = toggle(
   "Delete the topics without checking the source, although this cluster may have their last copy"
 )
 
+export type ApplyFlags = Flags<typeof applyFlags>
+const applyFlags = {
+  file: argument("file", "YAML file that describes the mirror"),
+  dryRun: dryRun("which topics and groups match, and how this cluster differs from the source"),
+  withoutCluster: toggle(
+    "without-cluster",
+    "In a dry run, compare the source with a new cluster, and contact no agent (default: if the default addresses have none)"
+  ),
+  allowActiveClients: toggle("allow-active-clients", "Remove `forward` even if producers have recently used it"),
+  allowUnpin: toggle("allow-unpin", "Apply a file that ends or changes a pin, so that records leave their region"),
+  replaceSource: optional(text("replace-source"), "Id of another cluster that becomes the mirror's source"),
+  verbose,
+  ...clusterFlags
+}
+
 const apply = command("apply", {
   summary: "Creates or updates a mirror, which continuously copies topics, records, configs and committed offsets",
   changes: "reversibly",
   examples: ["meridian mirror apply mirror.yaml"],
-  flags: {
-    file: argument("file", "YAML file that describes the mirror"),
-    dryRun: dryRun("which topics and groups match, and how this cluster differs from the source"),
-    withoutCluster: toggle(
-      "without-cluster",
-      "In a dry run, compare the source with a new cluster, and contact no agent (default: if the default addresses have none)"
-    ),
-    allowActiveClients: toggle("allow-active-clients", "Remove `forward` even if producers have recently used it"),
-    allowUnpin: toggle("allow-unpin", "Apply a file that ends or changes a pin, so that records leave their region"),
-    replaceSource: optional(text("replace-source"), "Id of another cluster that becomes the mirror's source"),
-    verbose,
-    ...clusterFlags
-  },
+  flags: applyFlags,
   run: async (flags) => (await load()).apply(flags)
 })
 
@@ -101,29 +104,32 @@ const restart = command("restart", {
   run: async (flags) => (await load()).restart(flags)
 })
 
+export type PromoteFlags = Flags<typeof promoteFlags>
+const promoteFlags = {
+  ...selection,
+  withoutSource: toggle(
+    "without-source",
+    "Promote without contacting the source, which is down; anything not yet copied is lost"
+  ),
+  allowTransactional: toggle(
+    "allow-transactional",
+    "Promote even if transactions are open at the source; they are aborted here"
+  ),
+  allowActiveClients: toggle(
+    "allow-active-clients",
+    "Skip the quiet period, and promote even if producers or groups still use the source"
+  ),
+  allowAbandoned,
+  dryRun: dryRun("what the promotion would wait for or refuse"),
+  verbose,
+  ...clusterFlags
+}
+
 const promote = command("promote", {
   summary: "Waits until the source is quiet and everything is copied, then makes the mirror topics writable",
   changes: "irreversibly",
   examples: ["meridian mirror promote old --topic orders --dry-run"],
-  flags: {
-    ...selection,
-    withoutSource: toggle(
-      "without-source",
-      "Promote without contacting the source, which is down; anything not yet copied is lost"
-    ),
-    allowTransactional: toggle(
-      "allow-transactional",
-      "Promote even if transactions are open at the source; they are aborted here"
-    ),
-    allowActiveClients: toggle(
-      "allow-active-clients",
-      "Skip the quiet period, and promote even if producers or groups still use the source"
-    ),
-    allowAbandoned,
-    dryRun: dryRun("what the promotion would wait for or refuse"),
-    verbose,
-    ...clusterFlags
-  },
+  flags: promoteFlags,
   run: async (flags) => (await import("./promote.ts")).promote(flags)
 })
 

@@ -18,8 +18,16 @@ import { type Send as SendRequest } from "#core/server/cluster-commands.ts"
 import { programLimits } from "../../limits.ts"
 import { type CommandFailed, invalid } from "../../process/command-failed.ts"
 import { readTextFile } from "../../process/files.ts"
-import { type ClusterFlags, connectCommand, NO_AGENT, readClusterTarget, senderTo } from "../shared/cluster-client.ts"
+import {
+  type ClusterFlags,
+  connectCommand,
+  NO_AGENT,
+  readClusterTarget,
+  senderTo,
+  clusterCommand
+} from "../shared/cluster-client.ts"
 import { linesText, listed, print, quietly, dryRunNote, report, reportOnOneLine } from "../shared/output.ts"
+import type { ApplyFlags } from "./flags.ts"
 import { planText } from "./plan-text.ts"
 import { mirrorStatusText, type StatusDetail } from "./status-text.ts"
 import { type Detail, previewText, summaryText } from "./text.ts"
@@ -49,16 +57,7 @@ export const withCluster = <A>(
   use: (send: Send) => Effect.Effect<A, CommandFailed>
 ): Effect.Effect<A, CommandFailed> => quietly(Effect.flatMap(connectCommand(flags, MirrorCommand), use))
 
-interface ApplyFlags extends Detail {
-  readonly file: string
-  readonly dryRun: boolean
-  readonly withoutCluster: boolean
-  readonly allowActiveClients: boolean
-  readonly allowUnpin: boolean
-  readonly replaceSource: string | undefined
-}
-
-export const apply = Effect.fnUntraced(function* (flags: ClusterFlags & ApplyFlags) {
+export const apply = Effect.fnUntraced(function* (flags: ApplyFlags) {
   const { file, dryRun, verbose } = flags
   const refuse = (problems: ReadonlyArray<Problem>) =>
     invalid(linesText(listed(file, problems.map(problemText))).trimEnd())
@@ -67,13 +66,8 @@ export const apply = Effect.fnUntraced(function* (flags: ClusterFlags & ApplyFla
   const send = senderTo(target, MirrorCommand)
   const document = parseMirrorDocument(yield* readTextFile(file, "the mirror's document"))
   if (!isMirrorDocument(document)) return yield* refuse(document)
-  const request = {
-    document,
-    isDryRun: dryRun,
-    allowsActiveClients: flags.allowActiveClients,
-    allowsUnpin: flags.allowUnpin,
-    replacement: flags.replaceSource
-  }
+  const { allowActiveClients: allowsActiveClients, allowUnpin: allowsUnpin, replaceSource: replacement } = flags
+  const request = { document, isDryRun: dryRun, allowsActiveClients, allowsUnpin, replacement }
   // A cluster that the user has named must respond, or a script would take its outage for a successful check.
   const isAbsent = ({ message }: CommandFailed): boolean =>
     dryRun && target.isDefault === true && message.startsWith(NO_AGENT)
@@ -101,19 +95,14 @@ const appliedText = ({ preview, applied }: MirrorResponses["apply"]): string => 
     : `mirror ${name} is running: \`meridian mirror status ${name}\` shows its progress\n`
 }
 
-export const list = (flags: ClusterFlags) =>
-  withCluster(flags, (send) =>
-    Effect.flatMap(send("list", {}), (mirrors) =>
-      report(mirrors, () => linesText(mirrors.map(summaryText)) || "there are no mirrors\n")
-    )
-  )
+export const list = clusterCommand(MirrorCommand, function* (send) {
+  return yield* report(yield* send("list", {}), (all) => linesText(all.map(summaryText)) || "there are no mirrors\n")
+})
 
-interface StatusFlags extends StatusDetail {
-  readonly check: boolean
-}
+type StatusFlags = StatusDetail & { readonly check: boolean }
 
-export const status = ({ name, ...flags }: MirrorFlags & StatusFlags) =>
-  withCluster(flags, (send) => showStatus(send, name, flags))
+export const status = (flags: MirrorFlags & StatusFlags) =>
+  withCluster(flags, (send) => showStatus(send, flags.name, flags))
 
 export const showStatus = Effect.fnUntraced(function* (send: Send, name: string, flags: StatusFlags) {
   const response = yield* send("status", { name })
@@ -123,17 +112,17 @@ export const showStatus = Effect.fnUntraced(function* (send: Send, name: string,
   return yield* reportOnOneLine({ ...response, problems }, () => mirrorStatusText(response, flags), verdict)
 })
 
-export const plan = ({ name, ...flags }: TopicFlags & Detail) =>
-  withCluster(flags, (send) =>
-    Effect.flatMap(send("plan", { name, topics: patternsOf(flags) }), (response) =>
-      reportOnOneLine(response, () => planText(response, flags))
-    )
-  )
+export const plan = clusterCommand(MirrorCommand, function* (send, flags: Selection & Detail) {
+  const response = yield* send("plan", { name: flags.name, topics: patternsOf(flags) })
+  return yield* reportOnOneLine(response, () => planText(response, flags))
+})
 
-export const change = ({ action, name, ...flags }: MirrorFlags & { readonly action: "pause" | "resume" }) =>
-  withCluster(flags, (send) =>
-    Effect.flatMap(send(action, { name }), (summary) => report(summary, () => `${summaryText(summary)}\n`))
-  )
+export const change = clusterCommand(
+  MirrorCommand,
+  function* (send, flags: MirrorFlags & { action: "pause" | "resume" }) {
+    return yield* report(yield* send(flags.action, { name: flags.name }), (summary) => `${summaryText(summary)}\n`)
+  }
+)
 
 interface DryRun {
   readonly dryRun?: boolean
@@ -174,9 +163,7 @@ export const deleteMirror = Effect.fnUntraced(function* (
 
 const warningsText = (warnings: ReadonlyArray<string>): string => linesText(warnings.map((line) => `warning: ${line}`))
 
-interface DiscardFlags extends DryRun {
-  readonly withoutSource: boolean
-}
+type DiscardFlags = DryRun & { readonly withoutSource: boolean }
 
 export const restart = ({ name, ...flags }: TopicFlags & DiscardFlags) =>
   flags.topics.every((pattern) => pattern.startsWith(EXCLUDING))
@@ -196,9 +183,7 @@ export const restartTopics = Effect.fnUntraced(function* (
   return yield* report({ deletedTopics, isDryRun: dryRun }, () => text + dryRunNote(dryRun))
 })
 
-interface EndFeedFlags extends DryRun {
-  readonly allowAbandoned: boolean
-}
+type EndFeedFlags = DryRun & { readonly allowAbandoned: boolean }
 
 export const endFeed = ({ name, ...flags }: TopicFlags & EndFeedFlags) =>
   flags.topics.every((pattern) => pattern.startsWith(EXCLUDING))
@@ -227,18 +212,16 @@ const CONFIRMED = {
   }
 }
 
-export const confirmOwner = (flags: TopicFlags & DiscardFlags & { readonly owner: keyof typeof CONFIRMED }) =>
-  withCluster(
-    flags,
-    Effect.fnUntraced(function* (send) {
-      const { name, owner, withoutSource, dryRun = false } = flags
-      const request = { name, owner, topics: patternsOf(flags), isWithoutSource: withoutSource }
-      const topics = yield* send(dryRun ? "confirm-owner-preview" : "confirm-owner", request)
-      const lines = topics.map((topic) => `topic ${topic} ${CONFIRMED[owner][dryRun ? "planned" : "done"]}`)
-      const text = linesText(lines) || "the owner of all selected topics is already known\n"
-      return yield* report({ owner, topics, isDryRun: dryRun }, () => text + dryRunNote(dryRun))
-    })
-  )
+type ConfirmFlags = Selection & DiscardFlags & { readonly owner: keyof typeof CONFIRMED }
+
+export const confirmOwner = clusterCommand(MirrorCommand, function* (send, flags: ConfirmFlags) {
+  const { name, owner, withoutSource, dryRun = false } = flags
+  const request = { name, owner, topics: patternsOf(flags), isWithoutSource: withoutSource }
+  const topics = yield* send(dryRun ? "confirm-owner-preview" : "confirm-owner", request)
+  const lines = topics.map((topic) => `topic ${topic} ${CONFIRMED[owner][dryRun ? "planned" : "done"]}`)
+  const text = linesText(lines) || "the owner of all selected topics is already known\n"
+  return yield* report({ owner, topics, isDryRun: dryRun }, () => text + dryRunNote(dryRun))
+})
 
 /** Lists the selected mirror topics, and fails if one of them is in a snapshot. */
 const deletableTopics = (send: Send, name: string, topics: ReadonlyArray<string>) =>

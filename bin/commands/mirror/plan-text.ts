@@ -34,38 +34,35 @@ export const planText = (plan: MirrorPlan, detail: Detail): string => {
     const groups = groupByTexts(topics, (topic) => textsOf(topic) ?? [])
     return section(heading, groups.map(([text, some]) => `${text}: ${topicsText(some, detail)}`).toSorted())
   }
+  const writers = topics.flatMap(({ topic, sourceProducers: all }) =>
+    all?.total ? [`${topic}: ${listText(all, (each) => sourceProducerText(each, time))}`] : []
+  )
+  const jobs = topics.flatMap(({ topic, shareGroups: all }) =>
+    all ? `${topic}: ${listText(all, shareGroupText)}` : []
+  )
+  const isOwned = topics.every(({ stage }) => isOwnedHere(stage))
+  const steps = [...Map.groupBy(topics, ({ step }) => step)].flatMap(([step, some]) =>
+    stepLines(name, step, some, detail)
+  )
   return linesText(
     [planSummaryText(plan), ...(sync === undefined ? [] : [`initial sync: ${syncText(sync)}`])],
     schemaLines(plan.schemas),
     tableLines(topics, detail),
-    section(
-      "producers that write to the source directly",
-      topics.flatMap(({ topic, sourceProducers: all }) =>
-        all?.total ? [`${topic}: ${listText(all, (each) => sourceProducerText(each, time))}`] : []
-      )
-    ),
+    section("producers that write to the source directly", writers),
     clients("groups that read at the source", (topic) =>
       topic.sourceGroups?.shown.map((each) => sourceGroupText(each, time))
     ),
     clients("producers that have moved", ({ movedProducers }) => movedProducers?.shown.map(movedProducerName)),
     clients("groups that have moved", ({ movedGroups }) => movedGroups?.shown.map(String)),
-    section(
-      REPEATED_JOBS,
-      topics.flatMap(({ topic, shareGroups }) =>
-        shareGroups ? [`${topic}: ${listText(shareGroups, shareGroupText)}`] : []
-      )
-    ),
-    topics.every(({ stage }) => isOwnedHere(stage)) ? [] : differenceLines(plan.differences ?? undefined, detail),
+    section(REPEATED_JOBS, jobs),
+    isOwned ? [] : differenceLines(plan.differences ?? undefined, detail),
     ...Array.from(Map.groupBy(topics, blockersHeading), ([heading, some]) =>
       section(heading, blockerLines(some, detail))
     ),
-    ...(topics.every(({ stage }) => isOwnedHere(stage)) ? [] : throughputParagraphs(plan.throughput, detail)),
+    ...(isOwned ? [] : throughputParagraphs(plan.throughput, detail)),
     section("warnings", plan.warnings ?? []),
     section("problems", plan.problems),
-    listed(
-      "next steps",
-      [...Map.groupBy(topics, ({ step }) => step)].flatMap(([step, some]) => stepLines(name, step, some, detail))
-    )
+    listed("next steps", steps)
   )
 }
 
@@ -88,15 +85,10 @@ const topicsText = (topics: Topics, { verbose }: Detail): string => {
   return listText({ total: topics.length, shown }, ({ topic }) => topic)
 }
 
-const groupByTexts = (
-  topics: Topics,
-  textsOf: (topic: TopicPlan) => Lines
-): ReadonlyArray<readonly [string, Topics]> => {
+const groupByTexts = (topics: Topics, textsOf: (topic: TopicPlan) => Lines): ReadonlyArray<[string, Topics]> => {
   const pairs = topics.flatMap((topic) => textsOf(topic).map((text) => ({ text, topic })))
-  return Array.from(
-    Map.groupBy(pairs, ({ text }) => text),
-    ([text, some]) => [text, some.map(({ topic }) => topic)]
-  )
+  const byText = Map.groupBy(pairs, ({ text }) => text)
+  return Array.from(byText, ([text, some]) => [text, some.map(({ topic }) => topic)])
 }
 
 const blockerLines = (topics: Topics, detail: Detail): Lines =>

@@ -14,7 +14,8 @@ import { firstOffsetsOf, type PromotedTopic } from "#replication/mirror/promotio
 import { changesBetween, type Snapshot } from "#replication/mirror/promotion/source-activity.ts"
 import { programLimits } from "../../limits.ts"
 import { dryRunNote, type Lines, linesText, listed, progressPrinter, report } from "../shared/output.ts"
-import { patternsOf, type Selection, type Send, type TopicFlags, withCluster } from "./mirror.ts"
+import type { PromoteFlags } from "./flags.ts"
+import { patternsOf, type Send, withCluster } from "./mirror.ts"
 import {
   type Detail,
   differenceLines,
@@ -26,15 +27,7 @@ import {
 } from "./text.ts"
 import { throughputParagraphs } from "./throughput-text.ts"
 
-export interface PromoteFlags extends Selection, Detail {
-  readonly withoutSource: boolean
-  readonly allowTransactional: boolean
-  readonly allowActiveClients: boolean
-  readonly allowAbandoned: boolean
-  readonly dryRun: boolean
-}
-
-export const promote = (flags: TopicFlags & PromoteFlags) => withCluster(flags, (send) => promoteTopics(send, flags))
+export const promote = (flags: PromoteFlags) => withCluster(flags, (send) => promoteTopics(send, flags))
 
 export const promoteTopics = Effect.fnUntraced(function* (send: Send, flags: PromoteFlags) {
   const { name, dryRun, verbose } = flags
@@ -56,11 +49,8 @@ export const promoteTopics = Effect.fnUntraced(function* (send: Send, flags: Pro
     yield* showProgress(progressText(response))
     const leftMs = response.watch?.isByAgent === true ? 0 : (response.watch?.leftMs ?? 0)
     yield* Effect.sleep(Math.max(leftMs, programLimits.mirrorPromoteCheckMs))
-    response = yield* send("promote", {
-      ...request,
-      since: response.watch?.since ?? "now",
-      schemasSince: response.schemas?.seq ?? "now"
-    })
+    const [since, schemasSince] = [response.watch?.since ?? "now", response.schemas?.seq ?? "now"] as const
+    response = yield* send("promote", { ...request, since, schemasSince })
     firstSnapshot ??= response.watch?.snapshot
   }
   const detail: PromotionDetail = { verbose, status, isDryRun: dryRun, firstSnapshot }
@@ -138,12 +128,10 @@ const promotedText = (promoted: PromotedTopic): string => {
   return `${promoted.topic} is writable here, from ${offsets.length === 1 ? "offset" : "offsets"} ${offsets.join(", ")} on${note}`
 }
 
-const withoutSourceWarnings = ({ topics, lastContactAtMs, atMs }: MirrorStatus): Lines =>
-  topics.length === 0
-    ? []
-    : [
-        `the source was not checked (${contactText(lastContactAtMs, atMs)}): records and committed offsets that are not copied yet are lost`
-      ]
+const withoutSourceWarnings = ({ topics, lastContactAtMs, atMs }: MirrorStatus): Lines => {
+  const lost = "records and committed offsets that are not copied yet are lost"
+  return topics.length === 0 ? [] : [`the source was not checked (${contactText(lastContactAtMs, atMs)}): ${lost}`]
+}
 
 const changesOf = ({ watch }: Promotion, { firstSnapshot }: PromotionDetail) =>
   watch === undefined || firstSnapshot === undefined ? undefined : changesBetween(firstSnapshot, watch.snapshot)

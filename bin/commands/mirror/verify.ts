@@ -1,5 +1,6 @@
 /** `meridian mirror verify`: compares each mirror topic with its source, and reports how much was compared. */
 import { Effect, Fiber, Semaphore } from "effect"
+import { sumOf } from "#core/model/collections/sum-of.ts"
 import { bytesText, plural } from "#core/model/text/formatting.ts"
 import { type CheckedPartition, checkPartition, verdictOf } from "#replication/mirror/verify/partition-check.ts"
 import { type MirrorError } from "#replication/mirror/mirror-error.ts"
@@ -71,50 +72,37 @@ export const verifyTopics = Effect.fnUntraced(function* (send: Send, name: strin
 })
 
 const differenceTexts = (name: string, checked: ReadonlyArray<CheckedPartition>): ReadonlyArray<string> => {
-  const texts = (textOf: (each: CheckedPartition) => string | false, sentence: (list: string) => string) => {
-    const found = checked.map(textOf).filter((text) => text !== false)
-    return found.length === 0 ? [] : [sentence(found.join(", "))]
-  }
+  const listOf = (textOf: (each: CheckedPartition) => string | false): string =>
+    checked.flatMap((each) => textOf(each) || []).join(", ")
+  const counted = (field: "staleRecords" | "lateOffsets" | "unfed", noun: string): string =>
+    listOf((each) => (each[field] ?? 0) > 0 && `${plural(each[field]!, noun)} in ${each.label}`)
+  const different = listOf(({ label, differsAt }) => differsAt !== undefined && `${label} from offset ${differsAt} on`)
+  const deleted = listOf(
+    ({ label, deletedKeys: { count, firstOffset } }) =>
+      count > 0 && `${count} in ${label} (the first at offset ${firstOffset})`
+  )
+  const [stale, late] = [counted("staleRecords", "record"), counted("lateOffsets", "offset")]
+  const unfed = counted("unfed", "offset")
+  const unverified = listOf(({ label, isUnverified }) => isUnverified && label)
   return [
-    ...texts(
-      ({ label, differsAt }) => differsAt !== undefined && `${label} from offset ${differsAt} on`,
-      (list) => `the mirror topic differs from its source: ${list}`
-    ),
-    ...texts(
-      ({ label, deletedKeys: { count, firstOffset } }) =>
-        count > 0 && `${count} in ${label} (the first at offset ${firstOffset})`,
-      (list) =>
-        `keys that were deleted at the source still exist here: ${list}: run \`meridian mirror restart ${name} --topic TOPIC\`, or delete the keys at the source again`
-    ),
-    ...texts(
-      ({ label, staleRecords = 0 }) => staleRecords > 0 && `${plural(staleRecords, "record")} in ${label}`,
-      (list) =>
-        `the source has stale writes that the mirror has omitted: ${list}: see \`meridian mirror status ${name}\``
-    ),
-    ...texts(
-      ({ label, lateOffsets = 0 }) => lateOffsets > 0 && `${plural(lateOffsets, "offset")} in ${label}`,
-      (list) => `the source was written after the promotion: ${list}: run \`meridian mirror carry-over ${name}\``
-    ),
-    ...texts(
-      ({ label, unfed = 0 }) => unfed > 0 && `${plural(unfed, "offset")} in ${label}`,
-      (list) => `the reverse feed has stopped, so the source lacks ${list}: see \`meridian mirror status ${name}\``
-    ),
-    ...texts(
-      ({ label, isUnverified }) => isUnverified && label,
-      (list) => `tombstones may be missing in ${list}: verify again when the mirror has caught up`
-    )
-  ]
+    different && `the mirror topic differs from its source: ${different}`,
+    deleted &&
+      `keys that were deleted at the source still exist here: ${deleted}: run \`meridian mirror restart ${name} --topic TOPIC\`, or delete the keys at the source again`,
+    stale &&
+      `the source has stale writes that the mirror has omitted: ${stale}: see \`meridian mirror status ${name}\``,
+    late && `the source was written after the promotion: ${late}: run \`meridian mirror carry-over ${name}\``,
+    unfed && `the reverse feed has stopped, so the source lacks ${unfed}: see \`meridian mirror status ${name}\``,
+    unverified && `tombstones may be missing in ${unverified}: verify again when the mirror has caught up`
+  ].filter((text) => text !== "")
 }
 
 const topicText = (topic: string, verdict: string, found: ReadonlyArray<CheckedPartition>): string => {
-  const sum = (valueOf: (each: CheckedPartition) => number): number =>
-    found.reduce((total, each) => total + valueOf(each), 0)
-  const [records, bytes] = [sum((each) => each.records), sum((each) => each.bytes)]
-  const deleted = sum(({ deletedKeys }) => deletedKeys.count)
-  const compacted = sum(({ goneAtSource }) => goneAtSource) - deleted
-  const uncopied = sum((each) => each.uncopied ?? 0)
-  const onlyHere = sum((each) => each.deletedAtSource ?? 0)
-  const carried = sum((each) => each.carried ?? 0)
+  const [records, bytes] = [sumOf(found, (each) => each.records), sumOf(found, (each) => each.bytes)]
+  const deleted = sumOf(found, ({ deletedKeys }) => deletedKeys.count)
+  const compacted = sumOf(found, ({ goneAtSource }) => goneAtSource) - deleted
+  const uncopied = sumOf(found, (each) => each.uncopied ?? 0)
+  const onlyHere = sumOf(found, (each) => each.deletedAtSource ?? 0)
+  const carried = sumOf(found, (each) => each.carried ?? 0)
   const parts = [
     `${printable(topic)}: ${verdict} (${plural(records, "record")}, ${bytesText(bytes)})`,
     deleted > 0 && `the mirror topic has ${plural(deleted, "key")} that the source has deleted`,

@@ -44,93 +44,66 @@ export interface AgentProcess {
   readonly kill: () => void
 }
 
-interface Ending {
-  readonly why: string
-  readonly failure: Extract<AgentMessage, { readonly type: "failed" }> | undefined
-  readonly ranMs: number
-}
-
 /** Runs the agent until the scope closes. Closing the scope waits for the process to exit. */
-export const supervise = (options: AgentProcessOptions): Effect.Effect<AgentProcess, never, Scope.Scope> =>
-  Effect.gen(function* () {
-    const ready = yield* Deferred.make<void, CommandFailed>()
-    let running: ChildProcess | undefined
-    const fiber = yield* Effect.forkScoped(keepRunning(options, ready, (child) => (running = child)))
-    return {
-      ready: Deferred.await(ready),
-      gone: Effect.asVoid(Fiber.await(fiber)),
-      pid: () => (running?.exitCode === null && running.signalCode === null ? running.pid : undefined),
-      kill: () => void running?.kill("SIGKILL")
+export const supervise = Effect.fnUntraced(function* (
+  options: AgentProcessOptions
+): Effect.fn.Return<AgentProcess, never, Scope.Scope> {
+  const { name, onEvent, isKeptDown = () => false } = options
+  const ready = yield* Deferred.make<void, CommandFailed>()
+  let child: ChildProcess | undefined
+
+  /** Completes when the process has exited. If it is interrupted, it stops the process first. */
+  const runOnce = Effect.gen(function* () {
+    const startedAtMs = yield* monotonicMs
+    let failure = undefined as Extract<AgentMessage, { readonly type: "failed" }> | undefined
+    const started = start(options, (message) => {
+      if (message.type === "failed") failure = message
+      else if (!Deferred.doneUnsafe(ready, Effect.void)) onEvent(`agent ${name} is back (pid ${started.pid})`)
+    })
+    child = started
+    // The listeners are added before anything can interrupt this fiber. Otherwise the exit could be missed.
+    const { promise, resolve } = Promise.withResolvers<string>()
+    started.once("error", (error) => resolve(`could not be started: ${error.message}`))
+    started.once("close", (code, signal) => resolve(signal ? `was killed (${signal})` : `exited with code ${code}`))
+    const exited = Effect.promise(() => promise)
+    const why = yield* Effect.onInterrupt(exited, () => stop(started, exited, options))
+    removePidFile(options)
+    return { why, failure, ranMs: (yield* monotonicMs) - startedAtMs }
+  })
+
+  const keepRunning = Effect.gen(function* () {
+    let deaths = 0
+    while (true) {
+      while (isKeptDown()) yield* Effect.sleep(programLimits.outageCheckMs)
+      const { why, failure, ranMs } = yield* runOnce
+      if (!(yield* Deferred.isDone(ready))) {
+        const text = failure?.message ?? `${why} before it was ready`
+        return yield* Deferred.fail(ready, failure?.exitCode === 2 ? invalid(text) : failed(`agent ${name}: ${text}`))
+      }
+      const death = `agent ${name} ${why}${failure === undefined ? "" : `: ${failure.message}`}`
+      if (isKeptDown()) {
+        onEvent(`${death}; it stays down with its region`)
+        deaths = 0
+        continue
+      }
+      if (!options.restart) return onEvent(`${death}; it stays down (--no-restart)`)
+      deaths = ranMs >= programLimits.agentStableMs ? 1 : deaths + 1
+      const pauseMs = pauseAfter(deaths, RESTARTS)
+      onEvent(`${death}; starting it again in ${pauseMs} ms`)
+      yield* Effect.sleep(pauseMs)
     }
   })
 
-const keepRunning = Effect.fnUntraced(function* (
-  options: AgentProcessOptions,
-  ready: Deferred.Deferred<void, CommandFailed>,
-  onStart: (child: ChildProcess) => void
-) {
-  const { isKeptDown = () => false } = options
-  let deaths = 0
-  while (true) {
-    while (isKeptDown()) yield* Effect.sleep(programLimits.outageCheckMs)
-    const ending = yield* runOnce(options, onStart, (pid) => {
-      const isFirst = Deferred.doneUnsafe(ready, Effect.void)
-      if (!isFirst) options.onEvent(`agent ${options.name} is back (pid ${pid})`)
-    })
-    if (!(yield* Deferred.isDone(ready))) {
-      const { failure, why } = ending
-      const text = failure?.message ?? `${why} before it was ready`
-      const error = failure?.exitCode === 2 ? invalid(text) : failed(`agent ${options.name}: ${text}`)
-      yield* Deferred.fail(ready, error)
-      return
-    }
-    const reason = ending.failure === undefined ? ending.why : `${ending.why}: ${ending.failure.message}`
-    if (isKeptDown()) {
-      options.onEvent(`agent ${options.name} ${reason}; it stays down with its region`)
-      deaths = 0
-      continue
-    }
-    if (!options.restart) {
-      options.onEvent(`agent ${options.name} ${reason}; it stays down (--no-restart)`)
-      return
-    }
-    deaths = ending.ranMs >= programLimits.agentStableMs ? 1 : deaths + 1
-    const pauseMs = pauseAfter(deaths, {
-      firstMs: programLimits.agentRestartMs,
-      maxMs: programLimits.agentRestartMsMax
-    })
-    options.onEvent(`agent ${options.name} ${reason}; starting it again in ${pauseMs} ms`)
-    yield* Effect.sleep(pauseMs)
+  const fiber = yield* Effect.forkScoped(keepRunning)
+  return {
+    ready: Deferred.await(ready),
+    gone: Effect.asVoid(Fiber.await(fiber)),
+    pid: () => (child?.exitCode === null && child.signalCode === null ? child.pid : undefined),
+    kill: () => void child?.kill("SIGKILL")
   }
 })
 
-/** Completes when the process has exited. If it is interrupted, it stops the process first. */
-const runOnce = Effect.fnUntraced(function* (
-  options: AgentProcessOptions,
-  onStart: (child: ChildProcess) => void,
-  onReady: (pid: number) => void
-): Effect.fn.Return<Ending> {
-  const startedAtMs = yield* monotonicMs
-  let failure: Ending["failure"]
-  const child = start(options, (message) => {
-    if (message.type === "failed") failure = message
-    else onReady(child.pid!)
-  })
-  onStart(child)
-  // The listeners are added before anything can interrupt this fiber. Otherwise the exit could be missed.
-  const exited = new Promise<string>((resolve) => {
-    child.once("error", (error) => resolve(`could not be started: ${error.message}`))
-    child.once("close", (code, signal) =>
-      resolve(signal === null ? `exited with code ${code}` : `was killed (${signal})`)
-    )
-  })
-  const why = yield* Effect.onInterrupt(
-    Effect.promise(() => exited),
-    () => stop(child, exited, options)
-  )
-  removePidFile(options)
-  return { why, failure, ranMs: (yield* monotonicMs) - startedAtMs }
-})
+const RESTARTS = { firstMs: programLimits.agentRestartMs, maxMs: programLimits.agentRestartMsMax }
 
 /**
  * The running agents. They are killed when this process exits, even after a defect. If this process gets `kill -9`, the
@@ -203,20 +176,16 @@ const eachLine = (stream: Readable, onLine: (line: string) => void): void => {
 }
 
 /** Sends SIGTERM, and kills the agent if it does not exit in time. */
-const stop = (child: ChildProcess, exited: Promise<string>, options: AgentProcessOptions): Effect.Effect<void> =>
-  Effect.gen(function* () {
-    child.kill("SIGTERM")
-    const ended = Effect.promise(() => exited)
-    yield* Effect.timeoutOrElse(ended, {
-      duration: programLimits.agentStopMs,
-      orElse: () =>
-        Effect.suspend(() => {
-          options.onEvent(
-            `agent ${options.name} did not stop within ${programLimits.agentStopMs / 1000} s and is killed`
-          )
-          child.kill("SIGKILL")
-          return ended
-        })
-    })
-    removePidFile(options)
-  })
+const stop = Effect.fnUntraced(function* (
+  child: ChildProcess,
+  exited: Effect.Effect<string>,
+  options: AgentProcessOptions
+) {
+  child.kill("SIGTERM")
+  if (!(yield* Effect.isSuccess(Effect.timeout(exited, programLimits.agentStopMs)))) {
+    options.onEvent(`agent ${options.name} did not stop within ${programLimits.agentStopMs / 1000} s and is killed`)
+    child.kill("SIGKILL")
+    yield* exited
+  }
+  removePidFile(options)
+})

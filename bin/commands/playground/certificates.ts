@@ -10,7 +10,7 @@ import { existsSync, mkdirSync, readFileSync, renameSync, writeFileSync } from "
 import { join } from "node:path"
 import { Clock, Effect } from "effect"
 import { programLimits } from "../../limits.ts"
-import { type CommandFailed, invalid } from "../../process/command-failed.ts"
+import { invalid } from "../../process/command-failed.ts"
 import { explainFileError } from "../../process/files.ts"
 import { type Certificate, issueCertificate } from "../../security/certificate-authority.ts"
 import { isForHost } from "../../security/certificate-check.ts"
@@ -20,19 +20,16 @@ const DAY_MS = 86_400_000
 const AUTHORITY_DAYS = 3_650
 const CERTIFICATE_DAYS = 365
 
-export const makeCertificates = (
-  folder: string,
-  { advertised }: { readonly advertised: string }
-): Effect.Effect<void, CommandFailed> =>
-  Effect.flatMap(Clock.currentTimeMillis, (nowMs) =>
-    Effect.try({
-      try: () => make(folder, [...new Set(["localhost", LOOPBACK, "::1", advertised])], nowMs),
-      catch: (error) =>
-        invalid(
-          `cannot create the certificates in ${folder}: ${explainFileError(error)}; delete the folder to get new ones`
-        )
-    })
-  )
+export const makeCertificates = Effect.fnUntraced(function* (folder: string, address: { readonly advertised: string }) {
+  const nowMs = yield* Clock.currentTimeMillis
+  yield* Effect.try({
+    try: () => make(folder, [...new Set(["localhost", LOOPBACK, "::1", address.advertised])], nowMs),
+    catch: (error) =>
+      invalid(
+        `cannot create the certificates in ${folder}: ${explainFileError(error)}; delete the folder to get new ones`
+      )
+  })
+})
 
 const make = (folder: string, agentHosts: ReadonlyArray<string>, nowMs: number): void => {
   // Certificates are backdated by a day, because a container's clock is sometimes behind.
@@ -45,10 +42,7 @@ const make = (folder: string, agentHosts: ReadonlyArray<string>, nowMs: number):
   // If the CA's key file is missing, the user has supplied the CA, and no certificates are issued.
   if (!existsSync(`${ca}.key`)) return
   const authority = { cert: readFileSync(`${ca}.crt`, "utf8"), key: readFileSync(`${ca}.key`, "utf8") }
-  for (const [subject, hosts] of [
-    ["agent", agentHosts],
-    ["client", []]
-  ] as const) {
+  for (const [subject, hosts] of Object.entries({ agent: agentHosts, client: [] })) {
     const path = join(folder, subject)
     if (existsSync(`${path}.crt`)) {
       const present = new X509Certificate(readFileSync(`${path}.crt`))

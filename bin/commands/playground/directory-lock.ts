@@ -43,7 +43,7 @@ class LockedByOther extends Error {}
 
 const take = (path: string): DirectoryLock => {
   const own = `${path}.${process.pid}`
-  writeFileSync(own, JSON.stringify(ownerOfThisProcess()))
+  writeFileSync(own, JSON.stringify({ pid: process.pid, startedAt: startedAt(process.pid) }))
   try {
     let wasStale = false
     // The second attempt follows the removal of a stale lock. Another process may take the lock in between.
@@ -94,8 +94,6 @@ const removeStale = (path: string): void => {
 const release = (path: string): void => {
   if (readJsonFile(path, Owner)?.pid === process.pid) rmSync(path, { force: true })
 }
-
-const ownerOfThisProcess = (): Owner => ({ pid: process.pid, startedAt: startedAt(process.pid) })
 
 const isRunning = ({ pid, startedAt: recorded }: Owner): boolean =>
   isAlive(pid) && (recorded === "" || startedAt(pid) === recorded)

@@ -22,6 +22,7 @@ import { type CommandFailed, invalid } from "../../process/command-failed.ts"
 import { explainFileError, makeDirectories, readTextFile } from "../../process/files.ts"
 import { parseTopologyText } from "../../process/topology-file.ts"
 import { openPostgres } from "../../stores/metadata-database.ts"
+import { SHARD } from "../shared/offline-log.ts"
 import { LOOPBACK, topologyText } from "./plan.ts"
 import { hasOwnToken, PLAYGROUND_TOKEN_FILE, type TopologyFlags, withAccess, withFlags } from "./topology-flags.ts"
 
@@ -159,8 +160,6 @@ const requireUsable = (topology: Topology): Effect.Effect<boolean, CommandFailed
     Effect.provide(Logger.layer([]))
   )
 
-const SHARD = 0
-
 const shown = (servers: ReadonlyArray<PostgresLocation>): string =>
   `postgres://${servers[0]?.user}@${servers.map(({ host, port }) => `${host}:${port}`).join()}/${servers[0]?.database}`
 
@@ -170,5 +169,4 @@ const isSame = (left: PostgresLocation, right: PostgresLocation): boolean =>
   left.tls === right.tls &&
   left.applicationName === right.applicationName
 
-const passwordOf = ({ password }: PostgresLocation): string | undefined =>
-  password === undefined ? undefined : Redacted.value(password)
+const passwordOf = ({ password }: PostgresLocation): string | undefined => password && Redacted.value(password)

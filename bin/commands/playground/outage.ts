@@ -40,12 +40,9 @@ const OFFLINE_SUFFIX = ".taken-away"
  */
 export const makeOutages = (options: Options): Outages => {
   const { dir, topology, onEvent } = options
-  for (const { name } of topology.regions) {
-    for (const directory of directoriesOf(topology, name)) {
-      const problem = restoreDirectory(directory)
-      if (problem !== undefined) onEvent(problem)
-    }
-  }
+  const restoreBuckets = (region: string): ReadonlyArray<string> =>
+    directoriesOf(topology, region).flatMap((directory) => restoreDirectory(directory) ?? [])
+  for (const problem of topology.regions.flatMap(({ name }) => restoreBuckets(name))) onEvent(problem)
   forgetOutages(dir)
   let current: OutageRequest | undefined
   let thaw = (): void => {}
@@ -67,14 +64,15 @@ export const makeOutages = (options: Options): Outages => {
       const text = `cannot take a bucket offline: ${explainFileError(error)}`
       return respondToOutage(dir, { id, state: "failed", text })
     }
-    respondToOutage(dir, { id, state: "away", text: cutText(own.length, how, directories.length) })
+    const done = `${plural(own.length, "agent")} ${how === "kill" ? "killed" : "frozen"}`
+    respondToOutage(dir, { id, state: "away", text: `${done}, ${plural(directories.length, "bucket")} offline` })
   }
 
   /** Restores the buckets first, so that the agents find them when they return. */
   const end = (): void => {
     if (current === undefined) return
     const { id, region } = current
-    const problems = directoriesOf(topology, region).flatMap((directory) => restoreDirectory(directory) ?? [])
+    const problems = restoreBuckets(region)
     current = undefined
     thaw()
     thaw = () => {}
@@ -89,24 +87,13 @@ export const makeOutages = (options: Options): Outages => {
     end()
     if (wanted !== undefined) begin(wanted, agents)
   }
-  const watch: Outages["watch"] = (agents) =>
-    Effect.gen(function* () {
-      yield* Effect.addFinalizer(() =>
-        Effect.sync(() => {
-          end()
-          forgetOutages(dir)
-        })
-      )
-      // A failure to write the response file must not stop the playground.
-      const looking = Effect.ignore(Effect.try({ try: () => look(agents), catch: (error) => error }))
-      yield* startBackgroundTask({ work: looking, pauseMs: programLimits.outageCheckMs })
-    })
+  const watch = Effect.fnUntraced(function* (agents: Agents) {
+    yield* Effect.addFinalizer(() => Effect.map(Effect.sync(end), () => forgetOutages(dir)))
+    // A failure to write the response file must not stop the playground.
+    const looking = Effect.ignore(Effect.try(() => look(agents)))
+    yield* startBackgroundTask({ work: looking, pauseMs: programLimits.outageCheckMs })
+  })
   return { isDown: (region) => current?.region === region && current.how === "kill", watch }
-}
-
-const cutText = (agents: number, how: OutageRequest["how"], buckets: number): string => {
-  const done = how === "kill" ? "killed" : "frozen"
-  return `${plural(agents, "agent")} ${done}, ${plural(buckets, "bucket")} offline`
 }
 
 const directoriesOf = ({ buckets }: Topology, region: string): ReadonlyArray<string> =>

@@ -3,6 +3,7 @@
  *
  * The topology file uses relative paths, so a playground's directory can be moved.
  */
+import { zip } from "effect/Array"
 import { assert } from "#core/model/assert.ts"
 import { isLoopback, PORT_MAX } from "#core/model/host.ts"
 import { isPostgresUrl } from "#regions/topology/postgres-url.ts"
@@ -13,9 +14,9 @@ import { fileBucketUrl, sqliteUrl } from "#regions/topology/url.ts"
 import { programLimits } from "../../limits.ts"
 import { type AgentGroup, agentGroupNameProblem } from "#core/model/agent-group.ts"
 import { hostProblem, isEverywhere } from "../../process/host-name.ts"
+import type { PlaygroundFlags } from "./flags.ts"
 
 export const PLAYGROUND_REGIONS = ["us-east-1", "us-west-2", "eu-west-1"] as const
-const ZONES_PER_REGION = 3
 export const PORTS_PER_REGION = 100
 /** The distance from an agent's Kafka port to its port for other agents. */
 const PEER_PORT_OFFSET = 50
@@ -23,30 +24,6 @@ assert(
   programLimits.playgroundAgentsPerRegionMax <= PEER_PORT_OFFSET,
   "the Kafka ports must not overlap the peer ports"
 )
-
-export interface PlaygroundOptions extends AddressFlags {
-  readonly dir: string
-  /**
-   * The URL of a database server. If it is undefined, the playground uses the server in its topology file, or else a
-   * SQLite file.
-   */
-  readonly metadata: string | undefined
-  /** Whether the agents emulate a deployment. Unlike the other flags that change the topology, it is not saved. */
-  readonly realistic?: boolean
-  /** If it is undefined, an emulation that the topology already has stays as it is. */
-  readonly emulatedDatabase?: "postgres" | "cockroachdb" | undefined
-  readonly portBase: number
-  readonly httpPortBase: number
-  readonly agentsPerRegion: number
-  /** The raw values of `--group` (`NAME[:read-only]`). */
-  readonly groups?: ReadonlyArray<string>
-  /** The raw values of `--listener` (`PROTOCOL[=PORT]`) and `--setting` (`NAME=VALUE`). */
-  readonly listeners: ReadonlyArray<string>
-  readonly settings: ReadonlyArray<string>
-  readonly restart: boolean
-  readonly logFormat: "json" | "pretty"
-  readonly logLevel: string
-}
 
 export interface AgentPlan {
   readonly name: string
@@ -65,7 +42,7 @@ export interface AgentPlan {
   readonly listeners: ReadonlyArray<Omit<ClientListener, "advertised">>
 }
 
-type PortOptions = Pick<PlaygroundOptions, "portBase" | "httpPortBase" | "agentsPerRegion" | "groups">
+type PortOptions = Pick<PlaygroundFlags, "portBase" | "httpPortBase" | "agentsPerRegion" | "groups">
 
 /** Returns all agents, ordered by region, or an error message if the ports do not fit. */
 export const planAgents = (
@@ -108,12 +85,9 @@ export const planAgents = (
     }
     uses.set(port, "Kafka")
   }
-  const both = agents.find((agent) => uses.has(agent.httpPort))
-  if (both !== undefined) {
-    const { httpPort } = both
-    return `port ${httpPort} would be used both for ${uses.get(httpPort)} and for HTTP: change --port-base or --http-port-base`
-  }
-  return agents
+  const both = agents.find((agent) => uses.has(agent.httpPort))?.httpPort
+  if (both === undefined) return agents
+  return `port ${both} would be used both for ${uses.get(both)} and for HTTP: change --port-base or --http-port-base`
 }
 
 const parseAgentGroups = ({ groups = [], agentsPerRegion }: PortOptions): OrProblem<ReadonlyArray<AgentGroup>> => {
@@ -139,18 +113,15 @@ const parseAgentGroups = ({ groups = [], agentsPerRegion }: PortOptions): OrProb
  */
 const GUEST_PORT_OFFSETS = [16, 32, 66, 82]
 
-export const guestPortsOf = (others: ReadonlyArray<string>, kafkaPort: number): ReadonlyMap<string, number> =>
-  new Map(
-    GUEST_PORT_OFFSETS.map((offset, index) => [others[index] ?? "", kafkaPort + offset] as const).filter(
-      ([region, port]) => region !== "" && port <= PORT_MAX
-    )
-  )
+export const guestPortsOf = (others: ReadonlyArray<string>, kafkaPort: number): ReadonlyMap<string, number> => {
+  const ports = GUEST_PORT_OFFSETS.map((offset) => kafkaPort + offset).filter((port) => port <= PORT_MAX)
+  return new Map(zip(others, ports))
+}
 
 const tooHigh = (flag: string, base: number, span: number): string =>
   `${flag} ${base} would use ports above ${PORT_MAX}: give at most ${PORT_MAX - span}`
 
-const zonesOf = (region: string): ReadonlyArray<string> =>
-  Array.from({ length: ZONES_PER_REGION }, (_, index) => `${region}${"abc"[index]}`)
+const zonesOf = (region: string): ReadonlyArray<string> => ["a", "b", "c"].map((letter) => region + letter)
 
 /** The settings in which a playground differs from production, as lines of its topology file. */
 export const SHORTCUTS = {
@@ -187,11 +158,6 @@ const ONE_SERVER = `  # The database is one server, whose loss would lose acknow
 
 export const LOOPBACK = "127.0.0.1"
 
-interface AddressFlags {
-  readonly host: string | undefined
-  readonly advertisedHost: string | undefined
-}
-
 export interface PlaygroundAddress {
   /** The listen address for Kafka clients and HTTP. */
   readonly listen: string
@@ -206,7 +172,7 @@ export interface PlaygroundAddress {
  * cannot work is rejected at once. `machine` is this machine's host name.
  */
 export const playgroundAddress = (
-  { host, advertisedHost }: AddressFlags,
+  { host, advertisedHost }: Pick<PlaygroundFlags, "host" | "advertisedHost">,
   machine: string
 ): OrProblem<PlaygroundAddress> => {
   const listen = host ?? LOOPBACK

@@ -19,20 +19,15 @@ import { renderJson } from "#core/telemetry/log.ts"
 import { hasAgents } from "#regions/topology/agent-regions.ts"
 import { automaticGuestRegions } from "#regions/topology/automatic-guests.ts"
 import { programLimits } from "../../limits.ts"
-import { type CommandFailed, failed, invalid } from "../../process/command-failed.ts"
+import { failed, invalid } from "../../process/command-failed.ts"
 import { explainFileError, makeDirectories, shownPath } from "../../process/files.ts"
 import { checkPort, NO_ADDRESS } from "../../process/port-check.ts"
-import {
-  type AgentPlan,
-  LOOPBACK,
-  planAgents,
-  playgroundAddress,
-  type PlaygroundAddress,
-  type PlaygroundOptions
-} from "./plan.ts"
-import { type AgentProcess, supervise } from "./agent-process.ts"
+import { logLevel } from "../shared/common-flags.ts"
+import { type AgentPlan, LOOPBACK, planAgents, playgroundAddress, type PlaygroundAddress } from "./plan.ts"
+import { supervise } from "./agent-process.ts"
 import { makeCertificates } from "./certificates.ts"
 import { conflictProblem, findTopology, flagProblem, makeMissing, restrictDatabase } from "./directory.ts"
+import type { PlaygroundFlags } from "./flags.ts"
 import * as DirectoryLock from "./directory-lock.ts"
 import { makeOutages } from "./outage.ts"
 import { PLAYGROUND_TLS, hasOwnToken, PLAYGROUND_TOKEN_FILE } from "./topology-flags.ts"
@@ -46,10 +41,8 @@ import { anonymousListener } from "#regions/topology/exposure.ts"
 import { shownHost } from "../../process/host-name.ts"
 
 /** Runs until interrupted. */
-export const run = (options: PlaygroundOptions): Effect.Effect<void, CommandFailed> =>
-  Effect.scoped(playground(options))
-
-const playground = Effect.fnUntraced(function* (options: PlaygroundOptions) {
+export const run = Effect.fnUntraced(function* (flags: PlaygroundFlags) {
+  const options = { ...flags, logLevel: yield* logLevel }
   const startedAtMs = yield* monotonicMs
   const address = playgroundAddress(options, hostname())
   if (typeof address === "string") return yield* invalid(address)
@@ -63,27 +56,37 @@ const playground = Effect.fnUntraced(function* (options: PlaygroundOptions) {
   const { regions, listeners } = found.topology
   const agents = planAgents(options, regions.filter(hasAgents), listeners, automaticGuestRegions(found.topology))
   if (typeof agents === "string") return yield* invalid(agents)
-  yield* makeDirectory(dir)
+  yield* Effect.try({
+    try: () => makeDirectories(join(dir, "agents")),
+    catch: (error) => invalid(`cannot use the directory ${dir}: ${explainFileError(error)}; choose another with --dir`)
+  })
   const lock = yield* DirectoryLock.acquire(join(dir, DirectoryLock.LOCK_FILE))
   yield* awaitFreePorts(agents, address.listen, lock.wasStale ? programLimits.playgroundPortsFreeMs : 0)
-  const outages = makeOutages({ dir, topology: found.topology, onEvent: (text) => logNotice(options, text) })
+  const onEvent = (text: string): void => logNotice(options, text)
+  const outages = makeOutages({ dir, topology: found.topology, onEvent })
   const hasOwnCertificates = found.topology.security.tls?.certificate === PLAYGROUND_TLS.certificate
   if (hasOwnCertificates || options.listeners.length > 0)
     yield* makeCertificates(join(dir, dirname(PLAYGROUND_TLS.ca)), address)
   yield* makeMissing(found)
   // All agents stop at the same time.
   const agentScope = yield* Scope.fork(yield* Effect.scope, "parallel")
-  const processes = yield* Effect.forEach(agents, (agent) =>
-    start({ ...options, dir, isKeptDown: () => outages.isDown(agent.region) }, agent, address, found)
-  ).pipe(Scope.provide(agentScope))
-  yield* Effect.timeoutOrElse(
-    Effect.forEach(processes, (process) => process.ready, { concurrency: "unbounded", discard: true }),
-    {
-      duration: programLimits.agentStartMs,
-      orElse: () =>
-        failed(`the agents were not ready within ${programLimits.agentStartMs / 1000} s; see their logs above`)
-    }
-  )
+  const start = (agent: AgentPlan) =>
+    supervise({
+      name: agent.name,
+      args: [...agentArgs(options, agent, address, found.file), ...defaultArgs(found.topology)],
+      pidFile: join(dir, "agents", `${agent.name}.pid`),
+      restart: !options.noRestart,
+      isKeptDown: () => outages.isDown(agent.region),
+      onLine: (line) => printLine(options, agent.name, line),
+      onEvent
+    })
+  const processes = yield* Scope.provide(Effect.forEach(agents, start), agentScope)
+  const ready = Effect.forEach(processes, (process) => process.ready, { concurrency: "unbounded" })
+  yield* Effect.timeoutOrElse(ready, {
+    duration: programLimits.agentStartMs,
+    orElse: () =>
+      failed(`the agents were not ready within ${programLimits.agentStartMs / 1000} s; see their logs above`)
+  })
   yield* restrictDatabase(found)
   const readySeconds = ((yield* monotonicMs) - startedAtMs) / 1000
   yield* outages.watch(processes.map((process, index) => ({ ...process, region: agents[index]!.region })))
@@ -93,13 +96,7 @@ const playground = Effect.fnUntraced(function* (options: PlaygroundOptions) {
     () => Effect.sync(() => process.stdout.write("stopping …\n"))
   )
   return yield* failed("all agents have exited")
-})
-
-const makeDirectory = (dir: string): Effect.Effect<void, CommandFailed> =>
-  Effect.try({
-    try: () => makeDirectories(join(dir, "agents")),
-    catch: (error) => invalid(`cannot use the directory ${dir}: ${explainFileError(error)}; choose another with --dir`)
-  })
+}, Effect.scoped)
 
 /**
  * Waits until the ports are free. The agents of a killed playground take a moment to exit, and hold their ports until
@@ -131,36 +128,20 @@ const awaitFreePorts = Effect.fnUntraced(function* (agents: ReadonlyArray<AgentP
   }
 })
 
-const start = (
-  options: PlaygroundOptions & { readonly isKeptDown: () => boolean },
-  agent: AgentPlan,
-  address: PlaygroundAddress,
-  { file, topology }: { readonly file: string; readonly topology: Topology }
-): Effect.Effect<AgentProcess, never, Scope.Scope> =>
-  supervise({
-    name: agent.name,
-    args: [...agentArgs(options, agent, address, file), ...memoryArgs(topology), ...standbyArgs(topology)],
-    pidFile: join(options.dir, "agents", `${agent.name}.pid`),
-    restart: options.restart,
-    isKeptDown: options.isKeptDown,
-    onLine: (line) => printLine(options, agent.name, line),
-    onEvent: (text) => logNotice(options, text)
-  })
-
-/** The agents share one machine and one cgroup, so each has the smallest size unless the user has chosen another. */
-const memoryArgs = ({ settingSources }: Topology): ReadonlyArray<string> => {
-  const { name } = SETTINGS.memoryBytes
-  return settingSources.has(name) ? [] : ["--setting", `${name}=${BASE_MEMORY_BYTES}`]
-}
-
-/** A playground runs on one machine, so its PostgreSQL needs no standby. */
-const standbyArgs = ({ metadata, settingSources }: Topology): ReadonlyArray<string> => {
-  const { name } = SETTINGS.isStandbyRequired
-  return metadata.kind !== "postgres" || settingSources.has(name) ? [] : ["--setting", `${name}=false`]
+/** Returns the settings that apply unless the user has chosen other values. */
+const defaultArgs = ({ metadata, settingSources }: Topology): ReadonlyArray<string> => {
+  const unlessSet = ({ name }: { readonly name: string }, value: number | boolean) =>
+    settingSources.has(name) ? [] : ["--setting", `${name}=${value}`]
+  return [
+    // The agents share one machine and one cgroup, so each has the smallest size.
+    ...unlessSet(SETTINGS.memoryBytes, BASE_MEMORY_BYTES),
+    // A playground runs on one machine, so its PostgreSQL needs no standby.
+    ...(metadata.kind === "postgres" ? unlessSet(SETTINGS.isStandbyRequired, false) : [])
+  ]
 }
 
 const agentArgs = (
-  options: PlaygroundOptions,
+  options: PlaygroundFlags & { readonly logLevel: string },
   agent: AgentPlan,
   { listen, advertised }: PlaygroundAddress,
   topologyFile: string
@@ -191,20 +172,14 @@ const agentArgs = (
   ].flat()
 
 /** An agent's JSON log lines already contain its name. */
-const printLine = ({ logFormat }: PlaygroundOptions, name: string, line: string): void => {
+const printLine = ({ logFormat }: PlaygroundFlags, name: string, line: string): void => {
   process.stderr.write(logFormat === "json" && line.startsWith("{") ? `${line}\n` : `${name} | ${line}\n`)
 }
 
-const logNotice = ({ logFormat }: PlaygroundOptions, text: string): void => {
-  const json = (): string =>
-    renderJson({
-      time: new Date(),
-      level: "Info",
-      eventName: "playground.notice",
-      event: text,
-      fields: { agent: "playground" }
-    })
-  process.stderr.write(logFormat === "json" ? `${json()}\n` : `playground | ${text}\n`)
+const logNotice = ({ logFormat }: PlaygroundFlags, text: string): void => {
+  const entry = { time: new Date(), level: "Info", eventName: "playground.notice", event: text } as const
+  const line = logFormat === "json" ? renderJson({ ...entry, fields: { agent: "playground" } }) : `playground | ${text}`
+  process.stderr.write(`${line}\n`)
 }
 
 interface SummaryOptions {

@@ -12,13 +12,14 @@ import { type OrProblem } from "#core/model/problem.ts"
 import { hasTls, SECURITY_PROTOCOLS, type SecurityProtocol } from "#core/model/security-protocol.ts"
 import { httpExposure, kafkaExposure } from "#regions/topology/exposure.ts"
 import { type Topology } from "#regions/topology/topology.ts"
-import { guestPortsOf, type PlaygroundOptions, PORTS_PER_REGION, SHORTCUTS } from "./plan.ts"
+import type { PlaygroundFlags } from "./flags.ts"
+import { guestPortsOf, PORTS_PER_REGION, SHORTCUTS } from "./plan.ts"
 
 /** These paths are relative to the playground's directory. */
 export const PLAYGROUND_TLS = { certificate: "tls/agent.crt", key: "tls/agent.key", ca: "tls/ca.crt" } as const
 
 export type TopologyFlags = Pick<
-  PlaygroundOptions,
+  PlaygroundFlags,
   "listeners" | "settings" | "portBase" | "realistic" | "emulatedDatabase"
 >
 
@@ -36,16 +37,12 @@ export const withFlags = (text: string, flags: TopologyFlags, regions: ReadonlyA
   if (ports.size > 0) edited = edited.replace(sectionOf("listeners"), "") + listenersText(ports, regions)
   if ([...ports.keys()].some(hasTls) && !/\btls:/.test(sectionOf("security").exec(edited)?.[0] ?? "")) {
     const { certificate, key, ca } = PLAYGROUND_TLS
-    edited = withField(edited, {
-      section: "security",
-      name: "tls",
-      value: `{ certificate: ${certificate}, key: ${key}, ca: ${ca} }`
-    })
+    edited = withField(edited, "security", "tls", `{ certificate: ${certificate}, key: ${key}, ca: ${ca} }`)
   }
   for (const written of flags.settings) {
     const parsed = overrideOfFlag(written)
     if ("message" in parsed) return { problem: problemText(parsed) }
-    edited = withField(edited, { section: "settings", name: parsed.name, value: JSON.stringify(parsed.value) })
+    edited = withField(edited, "settings", parsed.name, JSON.stringify(parsed.value))
   }
   return { text: edited }
 }
@@ -64,10 +61,10 @@ export const withAccess = (text: string, topology: Topology, host: string): stri
   const { name } = ACCESS_SETTINGS.allowsRemoteAnonymous
   const opens = kafkaExposure(topology, host) !== undefined && !topology.settingSources.has(name)
   const settings = opens ? { ...topology.settings, allowsRemoteAnonymous: true } : topology.settings
-  const opened = opens ? withField(text, { section: "settings", name, value: "true" }) : text
+  const opened = opens ? withField(text, "settings", name, "true") : text
   return httpExposure({ ...topology, settings }, host) === undefined
     ? opened
-    : withField(opened, { section: "security", name: "http", value: `{ token: "${TOKEN_REFERENCE}" }` })
+    : withField(opened, "security", "http", `{ token: "${TOKEN_REFERENCE}" }`)
 }
 
 const emulationField = (database: TopologyFlags["emulatedDatabase"]): string =>
@@ -125,12 +122,9 @@ const listenersText = (ports: ReadonlyMap<SecurityProtocol, number>, regions: Re
   const lines = [...ports].flatMap(([protocol, port]) => {
     const name = protocol.toLowerCase()
     const guests = protocol === "PLAINTEXT" ? [] : [...guestPortsOf(regions, port)]
-    return [
-      `  - { name: ${name}, port: ${port}, protocol: ${protocol} }\n`,
-      ...guests.map(
-        ([region, own]) => `  - { name: ${name}-${region}, port: ${own}, protocol: ${protocol}, guests: ${region} }\n`
-      )
-    ]
+    const guestLine = ([region, own]: [string, number]): string =>
+      `  - { name: ${name}-${region}, port: ${own}, protocol: ${protocol}, guests: ${region} }\n`
+    return [`  - { name: ${name}, port: ${port}, protocol: ${protocol} }\n`, ...guests.map(guestLine)]
   })
   return `listeners:\n  # Ports of the first agent. Add ${PORTS_PER_REGION} for each further region, and 1 for each further agent in a region.\n${lines.join("")}`
 }
@@ -138,10 +132,7 @@ const listenersText = (ports: ReadonlyMap<SecurityProtocol, number>, regions: Re
 /** Matches a top-level field of a YAML document, with the lines that belong to it. */
 const sectionOf = (name: string): RegExp => new RegExp(`^${name}:[^\\n]*\\n(?:(?:[ #\\r-][^\\n]*)?\\n)*`, "m")
 
-const withField = (
-  text: string,
-  { section, name, value }: { readonly section: string; readonly name: string; readonly value: string }
-): string => {
+const withField = (text: string, section: string, name: string, value: string): string => {
   const ended = text.endsWith("\n") ? text : `${text}\n`
   const whole = sectionOf(section).test(ended) ? ended : `${ended}${section}:\n`
   return whole.replace(sectionOf(section), (old) => {

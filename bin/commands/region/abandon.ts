@@ -7,14 +7,9 @@ import { type AbandonResponse, RegionCommand, type ReportedLoss } from "#replica
 import { PLACEMENT_CONFIG } from "#core/model/topic-placement.ts"
 import { isoSeconds, plural } from "#core/model/text/formatting.ts"
 import { invalid } from "../../process/command-failed.ts"
-import { type ClusterFlags, connectCommand } from "../shared/cluster-client.ts"
+import { connectCommand } from "../shared/cluster-client.ts"
 import { type Lines, linesText, listed, quietly, report, textTable } from "../shared/output.ts"
-
-interface AbandonFlags extends ClusterFlags {
-  readonly region: string
-  readonly dryRun: boolean
-  readonly accept: boolean
-}
+import type { AbandonFlags } from "./flags.ts"
 
 export const run = Effect.fnUntraced(function* (flags: AbandonFlags) {
   const { region, dryRun, accept } = flags
@@ -43,10 +38,7 @@ export const abandonText = ({
   isResponding = false
 }: AbandonResponse): string =>
   linesText(
-    restored.map(
-      ({ name, offsetCount }) =>
-        `${plural(offsetCount, "offset")} of ${name} ${losses.some(isPending) ? "would be " : ""}restored from old copies`
-    ),
+    restored.map(({ name, offsetCount }) => `${plural(offsetCount, "offset")} of ${name} ${restoredText(losses)}`),
     listed(
       "to restore these deleted topics from old copies, first run `meridian storage undelete`",
       deletedTopics.map(({ name, topicId }) => `${name} (id ${topicId})`)
@@ -70,6 +62,9 @@ export const abandonText = ({
     ),
     ...(isResponding ? [] : nextSteps(region, pinnedTopics, pinnedMirrorTopics))
   )
+
+const restoredText = (losses: ReadonlyArray<ReportedLoss>): string =>
+  `${losses.some(isPending) ? "would be " : ""}restored from old copies`
 
 const nextSteps = (region: string, pinnedTopics: Lines, mirrorTopics: Lines): ReadonlyArray<Lines> => [
   listed(

@@ -1,5 +1,5 @@
 /** The flags and help of `meridian region`. */
-import { command, commandGroup, handledBy, listedIn } from "../shared/command.ts"
+import { command, commandGroup, handledBy, listedIn, type Flags } from "../shared/command.ts"
 import { argument, clusterFlags, dryRun, toggle } from "../shared/common-flags.ts"
 
 const name = argument("region", "Name of the region")
@@ -13,19 +13,22 @@ const changing = (action: "drain" | "evacuate" | "restore", summary: string) =>
     run: async (flags) => (await import("./region.ts")).run({ action, ...flags })
   })
 
+export type AbandonFlags = Flags<typeof abandonFlags>
+const abandonFlags = {
+  region: name,
+  dryRun: dryRun("the offsets that would be given up"),
+  accept: toggle(
+    "accept",
+    "Confirm that the offsets are given up for good, even if the region returns or they belong to committed transactions"
+  ),
+  ...clusterFlags
+}
+
 const abandon = command("abandon", {
   summary: "Gives up the records that only a permanently lost region had, and lists their offsets; safe to repeat",
   changes: "irreversibly",
   examples: ["meridian region abandon us-west-2 --dry-run", "meridian region abandon us-west-2 --accept"],
-  flags: {
-    region: name,
-    dryRun: dryRun("the offsets that would be given up"),
-    accept: toggle(
-      "accept",
-      "Confirm that the offsets are given up for good, even if the region returns or they belong to committed transactions"
-    ),
-    ...clusterFlags
-  },
+  flags: abandonFlags,
   run: async (flags) => (await import("./abandon.ts")).run(flags)
 })
 

@@ -1,4 +1,5 @@
 /** Formats the report and the error message of `meridian scrub` [pure]. */
+import { sumOf } from "#core/model/collections/sum-of.ts"
 import { plural } from "#core/model/text/formatting.ts"
 import { regionOfLocalSet } from "#core/model/topic-placement.ts"
 import { type CopyResult } from "#replication/copies/copy-engine.ts"
@@ -12,15 +13,7 @@ import {
 } from "#replication/copies/scrub/full-scrub.ts"
 import { programLimits } from "../../limits.ts"
 import { textTable } from "../shared/output.ts"
-import { type TopologySource } from "../../process/topology-source.ts"
-
-export interface ScrubFlags {
-  readonly config: TopologySource
-  readonly dryRun: boolean
-  readonly deep: boolean
-  readonly deleteOrphans: boolean
-  readonly set: string | undefined
-}
+import type { ScrubFlags } from "./flags.ts"
 
 export interface Scrubbed {
   readonly flags: Pick<ScrubFlags, "dryRun" | "deep" | "set">
@@ -69,9 +62,8 @@ export const reportOf = (scrubbed: Scrubbed): string => {
   const { report } = scrubbed
   const rows = report.sets.flatMap((set) => set.buckets.map((bucket) => rowOf(scrubbed, set, bucket)))
   const notes = notesOf(scrubbed)
-  return [...textTable(COLUMNS, rows), "", ...notes, ...(notes.length === 0 ? [] : [""]), summaryOf(report), ""].join(
-    "\n"
-  )
+  const paragraphs = [textTable(COLUMNS, rows), notes, [summaryOf(report)]].filter((lines) => lines.length > 0)
+  return paragraphs.map((lines) => `${lines.join("\n")}\n`).join("\n")
 }
 
 const rowOf = (scrubbed: Scrubbed, { set }: SetReport, each: BucketReport): ReadonlyArray<string> => {
@@ -89,11 +81,10 @@ const notesOf = (scrubbed: Scrubbed): ReadonlyArray<string> => {
   const { report, findings, flags } = scrubbed
   const notes: Array<string> = []
   const out = new Map<string, string>()
-  for (const { buckets } of report.sets) {
-    for (const each of buckets) {
-      const why = skipReasonOf(scrubbed.buckets, each)
-      if (why !== undefined) out.set(each.bucket, why)
-    }
+  const buckets = report.sets.flatMap((set) => set.buckets)
+  for (const each of buckets) {
+    const why = skipReasonOf(scrubbed.buckets, each)
+    if (why !== undefined) out.set(each.bucket, why)
   }
   for (const [bucket, why] of out) notes.push(`bucket ${bucket} was skipped: ${why} (see: meridian buckets check)`)
   for (const { bucket, failure } of report.foreign) {
@@ -109,7 +100,7 @@ const notesOf = (scrubbed: Scrubbed): ReadonlyArray<string> => {
   if (!report.isListed) {
     notes.push("this log is older than its segment lists, so the scrub cannot search for orphans")
   }
-  const kept = report.sets.flatMap(({ buckets }) => buckets).reduce((sum, { counters }) => sum + counters.kept, 0)
+  const kept = sumOf(buckets, ({ counters }) => counters.kept)
   if (kept > 0) {
     notes.push(`${plural(kept, "object")} kept, which a rebuild may have skipped (see: meridian metadata refused)`)
   }

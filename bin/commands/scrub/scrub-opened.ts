@@ -19,10 +19,11 @@ import { isNewestLog } from "#replication/copies/scrub/restore-guard.ts"
 import { programLimits } from "../../limits.ts"
 import { type CommandFailed, failed } from "../../process/command-failed.ts"
 import { explainLog, type OfflineLog } from "../shared/offline-log.ts"
-import { type Scrubbed, ScrubFindings, type ScrubFlags } from "./report.ts"
+import type { ScrubFlags } from "./flags.ts"
+import { type Scrubbed, ScrubFindings } from "./report.ts"
 
 interface ScrubParts {
-  readonly flags: Omit<ScrubFlags, "config" | "json">
+  readonly flags: Omit<ScrubFlags, "config">
   readonly topology: Pick<Topology, "settings" | "bucketSets">
   readonly sets: ReadonlyArray<TopologyBucketSet>
   readonly log: OfflineLog
@@ -30,26 +31,16 @@ interface ScrubParts {
 }
 
 export const scrubOpened = Effect.fnUntraced(function* (parts: ScrubParts): Effect.fn.Return<Scrubbed, CommandFailed> {
-  const { flags, log, buckets } = parts
-  const risk = flags.deleteOrphans ? yield* findOrphanDeletionRisk(log.source, buckets) : undefined
+  const { flags, topology, sets, log } = parts
+  const risk = flags.deleteOrphans ? yield* findOrphanDeletionRisk(log.source, parts.buckets) : undefined
   if (risk !== undefined) return yield* failed(`--delete-orphans: ${risk}`)
   const findings = { unresolved: new ScrubFindings(), repaired: new ScrubFindings() }
-  const report = yield* Effect.mapError(scrubAll(yield* makeScrub(parts, findings)), explainLog)
-  if (!flags.dryRun) yield* Effect.mapError(noteClosedThrough(log.source), explainLog)
-  return { flags, report, buckets, findings }
-})
-
-const makeScrub = Effect.fnUntraced(function* (
-  parts: ScrubParts,
-  findings: Scrubbed["findings"]
-): Effect.fn.Return<FullScrub> {
-  const { flags, topology, sets, log } = parts
   const { settings } = topology
   const buckets = parts.buckets.flatMap(({ bucket }) => bucket ?? [])
   const listRates = new Map(
     buckets.map(({ name }) => [name, new TokenBucket(programLimits.scrubListsPerSecondOfCommand)])
   )
-  return {
+  const scrub: FullScrub = {
     source: log.source,
     engine: yield* makeCopyEngine({
       buckets,
@@ -77,4 +68,7 @@ const makeScrub = Effect.fnUntraced(function* (
     report: (finding) =>
       Effect.sync(() => (isUnresolved(finding) ? findings.unresolved : findings.repaired).add(finding))
   }
+  const report = yield* Effect.mapError(scrubAll(scrub), explainLog)
+  if (!flags.dryRun) yield* Effect.mapError(noteClosedThrough(log.source), explainLog)
+  return { flags, report, buckets: parts.buckets, findings }
 })

@@ -17,7 +17,8 @@ import { openToRead } from "../metadata/metadata.ts"
 import { openAll } from "../shared/offline-buckets.ts"
 import { openLog } from "../shared/offline-log.ts"
 import { quietly, report } from "../shared/output.ts"
-import { jsonOf, reportOf, type ScrubFlags } from "./report.ts"
+import type { ScrubFlags } from "./flags.ts"
+import { jsonOf, reportOf } from "./report.ts"
 import { scrubOpened } from "./scrub-opened.ts"
 
 export const run = Effect.fnUntraced(function* (flags: ScrubFlags) {

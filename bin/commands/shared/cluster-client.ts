@@ -21,6 +21,7 @@ import { errorCodes } from "#core/protocol/error-codes.ts"
 import { programLimits } from "../../limits.ts"
 import { type CommandFailed, failed, invalid } from "../../process/command-failed.ts"
 import { inPropertyNames } from "./command-config/property-names.ts"
+import { quietly, type Reported } from "./output.ts"
 import { type ClusterFlags, type ClusterTarget, readClusterTarget } from "./cluster-target.ts"
 
 export { type ClusterFlags, readClusterTarget }
@@ -32,17 +33,22 @@ export { type ClusterFlags, readClusterTarget }
 export const connectCommand = <C extends Command>(flags: ClusterFlags, command: C, timeoutMs?: number) =>
   Effect.map(readClusterTarget(flags), (target) => senderTo(target, command, timeoutMs))
 
+/** Defines a command that starts by connecting to the cluster, and does all of its work with the requests of `command`. */
+export const clusterCommand =
+  <C extends Command, Flags>(
+    command: C,
+    run: (send: Send<C, CommandFailed>, flags: Flags) => Effect.fn.Return<Reported, CommandFailed, Scope.Scope>
+  ) =>
+  (flags: ClusterFlags & Flags): Effect.Effect<Reported, CommandFailed> =>
+    quietly(Effect.flatMap(connectCommand(flags, command), (send) => Effect.gen(() => run(send, flags))))
+
 export const senderTo =
   <C extends Command>(target: ClusterTarget, command: C, timeoutMs?: number): Send<C, CommandFailed> =>
   (name, args) => {
     const { action, ...request } = requestOf(command, name)
-    const sent = {
-      ...request,
-      ...target,
-      arguments: Object.assign({ action }, args),
-      timeoutMs: timeoutMs ?? request.timeoutMs
-    }
-    return Effect.filterOrFail(sendClusterCommand(sent), Schema.is(request.result), () =>
+    const sent = { ...request, ...target, arguments: Object.assign({ action }, args) }
+    const sending = sendClusterCommand({ ...sent, timeoutMs: timeoutMs ?? request.timeoutMs })
+    return Effect.filterOrFail(sending, Schema.is(request.result), () =>
       failed("the agent's response has an unknown form: use the same version of this program as the agents")
     )
   }
@@ -106,9 +112,7 @@ interface Failure {
   readonly mayHaveRun?: boolean
 }
 
-interface AgentFailure extends Failure {
-  readonly address: Address
-}
+type AgentFailure = Failure & { readonly address: Address }
 
 /** The attempts that have failed, and those that have sent the command and are waiting for the response. */
 type Attempts = Map<Address, Failure>
@@ -178,6 +182,8 @@ const sendToAgent = (request: ClusterRequest, address: Address, attempts: Attemp
     })
   )
 
+const EMPTY_COMMAND = { command: "", arguments: "{}" }
+
 const connectTo = ({ security, timeoutMs }: ClusterRequest, address: Address) =>
   connect({ ...address, security, clientId: "meridian", requestTimeoutMs: timeoutMs, requestTimeoutMaxMs: timeoutMs })
 
@@ -193,12 +199,8 @@ const diagnose = Effect.fnUntraced(function* (
   const mayHaveRun = outcome === "indefinite"
   if (reason !== "Closed") return { why: `does not respond: ${causeText(cause)}`, mayHaveRun }
   const isRejected = yield* connectTo({ ...request, timeoutMs: programLimits.statusRequestMs }, address).pipe(
-    Effect.flatMap((connection) =>
-      Effect.match(connection.request(ClusterCommand, 0, { command: "", arguments: "{}" }), {
-        onSuccess: () => false,
-        onFailure: (error) => error.reason === "Closed"
-      })
-    ),
+    Effect.flatMap((connection) => Effect.result(connection.request(ClusterCommand, 0, EMPTY_COMMAND))),
+    Effect.map((result) => result._tag === "Failure" && result.failure.reason === "Closed"),
     Effect.orElseSucceed(() => false)
   )
   return isRejected

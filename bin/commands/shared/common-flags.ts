@@ -16,9 +16,12 @@ export const integerIn = (name: string, min: number, max: number, noun = "a numb
 
 export const port = (name: string) => integerIn(name, 1, PORT_MAX, "a port")
 
-/** A string flag that rejects an empty value, which usually comes from an unset variable in a script. */
-export const text = (name: string) =>
-  Flag.String(name).pipe(
+/**
+ * A string flag that rejects an empty value, which usually comes from an unset variable in a script. `form` shows the
+ * form of the value in the help.
+ */
+export const text = (name: string, form?: string) =>
+  (form === undefined ? Flag.String(name) : Flag.withMetavar(Flag.String(name), form)).pipe(
     Flag.filter(
       (value) => value !== "",
       () => "a value that is not empty"
@@ -35,9 +38,9 @@ export const optional = <A>(flag: Flag.Flag<A>, description: string): Flag.Flag<
 export const defaulted = <A>(flag: Flag.Flag<A>, value: NoInfer<A>, description: string): Flag.Flag<A> =>
   flag.pipe(Flag.withDefault(value), Flag.withDescription(description))
 
-/** A text flag that may be given any number of times. `form` shows the form of one value in the help. */
+/** A text flag that may be given any number of times. */
 export const repeated = (name: string, form: string, description: string) =>
-  text(name).pipe(Flag.withMetavar(form), Flag.atLeast(0), Flag.withDescription(description))
+  text(name, form).pipe(Flag.atLeast(0), Flag.withDescription(description))
 
 export const argument = (name: string, description: string) =>
   Argument.String(name).pipe(Argument.withDescription(description))
@@ -88,8 +91,7 @@ export const duration = (name: string, minMs: number, maxMs: number) =>
 
 /** A flag that selects topics. `what` completes its description. */
 export const topicPatterns = (name: string, countMin: number, what: string) =>
-  text(name).pipe(
-    Flag.withMetavar("PATTERN"),
+  text(name, "PATTERN").pipe(
     Flag.atLeast(countMin),
     Flag.map((lists) => lists.flatMap((list) => list.split(","))),
     Flag.withDescription(
@@ -108,18 +110,17 @@ export const logFormat = defaulted(
 
 export const logLevel = Effect.map(GlobalFlag.LogLevel, (level) => Option.getOrElse(level, () => "Info" as const))
 
-export const topologyFile = (description: string) =>
-  optional(text("config").pipe(Flag.withMetavar("FILE")), description)
+export const topologyFile = (description: string) => optional(text("config", "FILE"), description)
 
 export const config = topologyFile("Topology file, the same for all agents (default: the text of MERIDIAN_TOPOLOGY)")
 
 const bootstrapServer = optional(
-  text("bootstrap-server").pipe(Flag.withMetavar("LIST")),
+  text("bootstrap-server", "LIST"),
   `Comma-separated Kafka addresses of agents; the first one that responds is used (default: bootstrap.servers of the properties file, MERIDIAN_BOOTSTRAP_SERVER, or ${PLAYGROUND_SERVERS.replaceAll(",", ", ")})`
 )
 
 export const commandConfig = optional(
-  text("command-config").pipe(Flag.withMetavar("FILE")),
+  text("command-config", "FILE"),
   "Properties file of a Kafka client, with bootstrap.servers, security.protocol, ssl.* and sasl.* (default: MERIDIAN_PROFILE, or else PLAINTEXT)"
 )
 

@@ -2,7 +2,7 @@
 import { Effect, type Scope } from "effect"
 import { causeText } from "#core/model/text/cause-text.ts"
 import { type Bucket, type ObjectStore } from "#core/ports/object-store.ts"
-import { type Topology } from "#regions/topology/topology.ts"
+import { type Topology, type TopologyBucket } from "#regions/topology/topology.ts"
 import { claimOf, clusterOf, inspectBucket, type Inspection } from "#replication/buckets/bucket-identity.ts"
 import { type FoundBucket } from "#replication/copies/scrub/full-scrub.ts"
 import { programLimits } from "../../limits.ts"
@@ -38,25 +38,20 @@ const inspectAll = Effect.fnUntraced(function* (topology: Topology, isDryRun: bo
     return yield* invalid(`bucket ${inMemory.name} is in memory: only the agent's own process can read it`)
   }
   const duration = programLimits.bucketCheckStepMs
-  const opened = yield* Effect.forEach(
-    topology.buckets,
-    (declared) => {
-      const open = openStore(declared, isDryRun ? "untouched" : "existing").pipe(
-        Effect.mapError(({ cause }) => causeText(cause)),
-        Effect.timeoutOrElse({ duration, orElse: () => Effect.fail(`timed out after ${duration} ms`) })
-      )
-      return Effect.map(Effect.result(open), (result) => ({ declared, result }))
-    },
-    { concurrency: "unbounded" }
+  const open = (declared: TopologyBucket) =>
+    openStore(declared, isDryRun ? "untouched" : "existing").pipe(
+      Effect.mapError(({ cause }) => causeText(cause)),
+      Effect.timeoutOrElse({ duration, orElse: () => Effect.fail(`timed out after ${duration} ms`) }),
+      Effect.result,
+      Effect.map((result) => ({ declared, result }))
+    )
+  const opened = yield* Effect.forEach(topology.buckets, open, { concurrency: "unbounded" })
+  const inspections = opened.map(({ result }): Effect.Effect<Inspection> =>
+    result._tag === "Success"
+      ? inspectWithRetries(result.success)
+      : Effect.succeed({ kind: "unknown", why: result.failure })
   )
-  const contents = yield* Effect.forEach(
-    opened,
-    ({ result }) =>
-      result._tag === "Success"
-        ? inspectWithRetries(result.success)
-        : Effect.succeed({ kind: "unknown", why: result.failure } as const),
-    { concurrency: "unbounded" }
-  )
+  const contents = yield* Effect.all(inspections, { concurrency: "unbounded" })
   return { opened, contents }
 })
 

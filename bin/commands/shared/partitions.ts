@@ -79,11 +79,9 @@ export const readExtents = Effect.fnUntraced(function* (
   // The starts are read first, so that none is beyond its end.
   const starts = yield* readOffsets(cluster, places, "earliest", waitMs)
   const ends = yield* readOffsets(cluster, places, "latest", waitMs)
-  return places.map((place): Extent => ({
-    ...place,
-    start: starts.get(placeText(place))!,
-    end: ends.get(placeText(place))!
-  }))
+  return places.map((place): Extent => {
+    return { ...place, start: starts.get(placeText(place))!, end: ends.get(placeText(place))! }
+  })
 })
 
 /** An offset outside its partition is refused, because it is probably mistyped. */

@@ -10,7 +10,7 @@ import {
 } from "#replication/snapshots/snapshot-requests.ts"
 import { firstItemsText, isoSeconds, plural } from "#core/model/text/formatting.ts"
 import { failed, invalid } from "../../process/command-failed.ts"
-import { type ClusterFlags, connectCommand } from "../shared/cluster-client.ts"
+import { type ClusterFlags, connectCommand, clusterCommand } from "../shared/cluster-client.ts"
 import { dryRunNote, jsonText, linesText, printable, quietly, report, textTable, WantsJson } from "../shared/output.ts"
 
 interface ShowFlags extends ClusterFlags {
@@ -31,10 +31,9 @@ export const create = Effect.fnUntraced(function* (flags: ShowFlags & Creation) 
   return yield* report({ ...snapshot, isReused }, flags.spark ? sparkText : () => createdText(snapshot, isReused))
 }, quietly)
 
-export const list = Effect.fnUntraced(function* (flags: ClusterFlags) {
-  const send = yield* connectCommand(flags, SnapshotCommand)
+export const list = clusterCommand(SnapshotCommand, function* (send) {
   return yield* report(yield* send("list", {}), ({ snapshots }) => listText(snapshots))
-}, quietly)
+})
 
 export const show = Effect.fnUntraced(function* (flags: ShowFlags) {
   yield* checkFormat(flags)
@@ -42,17 +41,14 @@ export const show = Effect.fnUntraced(function* (flags: ShowFlags) {
   return yield* report(yield* send("show", { name: flags.name }), flags.spark ? sparkText : rangesText)
 }, quietly)
 
-export const remove = Effect.fnUntraced(function* (
-  flags: ClusterFlags & { readonly name: string; readonly dryRun: boolean }
-) {
+export const remove = clusterCommand(SnapshotCommand, function* (send, flags: { name: string; dryRun: boolean }) {
   const { name, dryRun: isDryRun } = flags
-  const send = yield* connectCommand(flags, SnapshotCommand)
   const existed = isDryRun
     ? (yield* send("list", {})).snapshots.some((each) => each.name === name)
     : (yield* send("delete", { name })).existed
   const text = existed ? `snapshot "${name}" ${isDryRun ? "would be" : "is"} deleted` : `there is no snapshot "${name}"`
   return yield* report({ name, existed, isDryRun }, () => `${text}\n${dryRunNote(isDryRun)}`)
-}, quietly)
+})
 
 /** Returns whether a program reads the output. */
 const checkFormat = Effect.fnUntraced(function* ({ spark }: ShowFlags) {
@@ -121,14 +117,10 @@ export const sparkOptionsOf = ({ topics }: SnapshotRanges): Readonly<Record<stri
   }
 }
 
-export const timedOutText = (
-  name: string,
-  { transactionCount, transactionalIds, compactedTopics }: WaitedFor
-): string => {
+export const timedOutText = (name: string, waited: WaitedFor): string => {
+  const { transactionCount: count, transactionalIds, compactedTopics } = waited
   const reasons = [
-    ...(transactionCount === 0
-      ? []
-      : [`${plural(transactionCount, "transaction")} did not end (${someOf(transactionalIds, transactionCount)})`]),
+    ...(count === 0 ? [] : [`${plural(count, "transaction")} did not end (${someOf(transactionalIds, count)})`]),
     ...(compactedTopics.length === 0 ? [] : [`the compaction of ${compactedTopics.join(", ")} did not finish a step`])
   ]
   const why = reasons.length === 0 ? "its wait ended" : reasons.join(", and ")

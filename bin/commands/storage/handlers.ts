@@ -21,6 +21,7 @@ import { missingRestrictions, restrictionsText } from "#core/model/restrictions.
 import { CommitLog } from "#core/log/commit-log.ts"
 import { type KeptTopic } from "#core/log/state/kept-topic.ts"
 import { isProduction } from "#core/model/agent-profile.ts"
+import { sumOf } from "#core/model/collections/sum-of.ts"
 import { CLUSTER_METADATA, isInternalTopic } from "#core/model/internal-topics.ts"
 import { collisionKey, topicNameProblem } from "#core/model/topic-name.ts"
 import { isLocalSet, localSetOf, pinnedRegionOf } from "#core/model/topic-placement.ts"
@@ -59,15 +60,12 @@ const readStatus = Effect.fnUntraced(function* (cluster: Cluster) {
   const { freeEnabled, freeDelayMs: delayMs } = topology.settings
   yield* log.barrier
   const bucketSets = [...cluster.bucketSets.values()]
-  const report = yield* buildStorageReport(
-    { store, shard: 0, log, delayMs },
-    bucketSets.map(({ name }) => name)
-  )
+  const setNames = bucketSets.map(({ name }) => name)
+  const report = yield* buildStorageReport({ store, shard: 0, log, delayMs }, setNames)
   const sets = bucketSets.map((set, index) => {
     const names = set.moves?.to ?? set.buckets
-    const dollarsPerGib = topology.buckets
-      .filter(({ name }) => names.includes(name))
-      .reduce((sum, { location }) => sum + LIST_PRICES[priceKindOf(location)].storage, 0)
+    const buckets = topology.buckets.filter(({ name }) => names.includes(name))
+    const dollarsPerGib = sumOf(buckets, ({ location }) => LIST_PRICES[priceKindOf(location)].storage)
     const priced = { ...report.sets[index]!, copies: names.length, dollarsPerGib }
     if (!isLocalSet(set.name)) return priced
     const topics = topicsStoredIn(log.state, set.name).map(({ name, topicId }) => ({
@@ -94,23 +92,19 @@ const placementsOf = (
   moves: ReadonlyArray<MoveProgress>
 ): ReadonlyArray<PlacementStorage> => {
   const remaining = new Map(moves.map(({ topicId, remainingBytes }) => [topicId, remainingBytes]))
-  return Array.from(
-    Map.groupBy(topics, ({ placement }) => placement),
-    ([placement, own]) => ({
-      placement,
-      topics: own.length,
-      bytes: own.reduce((sum, { bytes }) => sum + bytes, 0),
-      remainingBytes: own.reduce((sum, { topicId }) => sum + (remaining.get(topicId) ?? 0), 0)
-    })
-  ).sort((left, right) => right.bytes - left.bytes)
+  const byPlacement = Map.groupBy(topics, ({ placement }) => placement)
+  return Array.from(byPlacement, ([placement, own]) => ({
+    placement,
+    topics: own.length,
+    bytes: own.reduce((sum, { bytes }) => sum + bytes, 0),
+    remainingBytes: own.reduce((sum, { topicId }) => sum + (remaining.get(topicId) ?? 0), 0)
+  })).sort((left, right) => right.bytes - left.bytes)
 }
 
 const mergeLimitOf = ({ topology, bucketSets, log, directory }: Cluster): Pick<StorageStatus, "mergeLimit"> => {
   const { settings } = topology
-  const regionsWithoutAgents = regionsWithoutAgentsOf(
-    { ...topology, bucketSets },
-    directory.allMembers().filter(isProduction)
-  )
+  const agents = directory.allMembers().filter(isProduction)
+  const regionsWithoutAgents = regionsWithoutAgentsOf({ ...topology, bucketSets }, agents)
   if (regionsWithoutAgents.length === 0) return {}
   const skippedTopics = Array.from(topicsOverAllowance(log.state, log.nowMs(), settings), ({ name }) => name).sort()
   if (skippedTopics.length === 0) return {}

@@ -35,7 +35,7 @@ export interface PlacementStorage {
   readonly remainingBytes: number
 }
 
-export interface MergeLimit {
+interface MergeLimit {
   readonly percent: number
   readonly regionsWithoutAgents: ReadonlyArray<string>
   readonly skippedTopics: ReadonlyArray<string>

@@ -2,34 +2,27 @@
  * `meridian storage status` and `undelete`. Any agent can execute them
  * (bin/commands/storage/handlers.ts).
  */
-import { Effect } from "effect"
 import { bytesText, countText, durationText, isoSeconds, plural, storedTopicText } from "#core/model/text/formatting.ts"
-import {
-  type MergeLimit,
-  type PlacementStorage,
-  StorageCommand,
-  type StorageStatus,
-  type Undeletion
-} from "./requests.ts"
+import { type PlacementStorage, StorageCommand, type StorageStatus, type Undeletion } from "./requests.ts"
 import { GiB } from "#core/model/byte-units.ts"
 import { topicsText } from "#regions/pinned-topics.ts"
 import { type Amount, type Backlog } from "#replication/garbage-collection/storage-report.ts"
 import { type MoveProgress } from "#replication/rewrite/move/move-progress.ts"
-import { type ClusterFlags, connectCommand } from "../shared/cluster-client.ts"
-import { linesText, printable, quietly, report, textTable } from "../shared/output.ts"
+import { clusterCommand } from "../shared/cluster-client.ts"
+import { linesText, printable, report, textTable } from "../shared/output.ts"
 
-export const status = Effect.fnUntraced(function* (flags: ClusterFlags) {
-  const send = yield* connectCommand(flags, StorageCommand)
+export const status = clusterCommand(StorageCommand, function* (send) {
   return yield* report(yield* send("status", {}), storageText)
-}, quietly)
+})
 
-export const undelete = Effect.fnUntraced(function* ({ topic, as, id, ...flags }: ClusterFlags & Undeletion) {
-  const send = yield* connectCommand(flags, StorageCommand)
+export const undelete = clusterCommand(StorageCommand, function* (send, { topic, as, id }: Undeletion) {
   return yield* report(yield* send("undelete", { topic, as, id }), ({ name, partitions, groups }) => {
     const offsets = groups.length === 0 ? "" : `, and the committed offsets of ${printable(groups.join(", "))}`
     return `topic "${name}" is restored, with ${plural(partitions, "partition")}${offsets}\n`
   })
-}, quietly)
+})
+
+const LIVE_COLUMNS = ["live", "not merged", "not compacted", "deleted, still stored"]
 
 export const storageText = (status: StorageStatus): string => {
   const topics = status.topics.toSorted((left, right) => right.bytes - left.bytes)
@@ -61,10 +54,7 @@ export const storageText = (status: StorageStatus): string => {
       ...[stored, small, garbage, due].map((amount) => `${isWhole ? "" : ">= "}${amountText(amount)}`)
     ])
   return linesText(
-    table(
-      ["topic", "live", "not merged", "not compacted", "deleted, still stored", ...(isPlaced ? ["placement"] : [])],
-      live
-    ),
+    table(["topic", ...LIVE_COLUMNS, ...(isPlaced ? ["placement"] : [])], live),
     table(["deleted topic", "kept", "deleted at", "can be undeleted until", "id"], kept),
     table(["placement", "topics", "live", "not in place yet"], isPlaced ? placements.map(placementRow) : []),
     table(["moving topic", "to", "from bucket set", "copied", "since", "state"], moves.map(moveRow)),
@@ -72,7 +62,7 @@ export const storageText = (status: StorageStatus): string => {
     status.sets.flatMap(localSetLines),
     noteLines(status),
     summaryOf(status),
-    status.mergeLimit === undefined ? [] : mergeLimitLines(status.mergeLimit)
+    mergeLimitLines(status)
   )
 }
 
@@ -126,18 +116,14 @@ const summaryOf = ({ topics, sets, freeing, delayMs, backlog }: StorageStatus): 
   const dollars = (of: "stored" | "garbage"): string =>
     `${atLeast}$${sets.reduce((sum, set) => sum + (set[of].bytes / GiB) * set.dollarsPerGib, 0).toFixed(2)}`
   const isBilled = sets.some(({ dollarsPerGib }) => dollarsPerGib > 0)
+  const cost = `the stored segments cost ${dollars("stored")} a month; deleting the garbage saves ${dollars("garbage")} a month`
   return [
     `the topics contain ${bytesText(liveBytes)}, including the deleted topics that are still kept`,
     `one copy of all segments takes ${atLeast}${bytesText(allBytes)}, including garbage`,
-    ...(isBilled
-      ? [
-          `the stored segments cost ${dollars("stored")} a month; deleting the garbage saves ${dollars("garbage")} a month`
-        ]
-      : []),
-    freeing === "on"
-      ? `garbage is deleted ${durationText(delayMs)} after it is found`
-      : "garbage is not deleted: storage.free.enable is false",
-    ...(freeing === "on" ? backlogLines(backlog) : [])
+    ...(isBilled ? [cost] : []),
+    ...(freeing === "on"
+      ? [`garbage is deleted ${durationText(delayMs)} after it is found`, ...backlogLines(backlog)]
+      : ["garbage is not deleted: storage.free.enable is false"])
   ]
 }
 
@@ -147,7 +133,9 @@ const backlogLines = (backlog: Backlog | undefined): ReadonlyArray<string> => {
   return [`garbage collection has yet to check the segments of ${durationText(backlog.rangesMs)}${late}`]
 }
 
-const mergeLimitLines = ({ percent, regionsWithoutAgents, skippedTopics }: MergeLimit): ReadonlyArray<string> => {
+const mergeLimitLines = ({ mergeLimit }: StorageStatus): ReadonlyArray<string> => {
+  if (mergeLimit === undefined) return []
+  const { percent, regionsWithoutAgents, skippedTopics } = mergeLimit
   const regions = regionsWithoutAgents.join(", ")
   return [
     `merging skips ${plural(skippedTopics.length, "topic")} to limit the transfer to ${regions}, where no agent runs (merge.transfer.percent is ${percent})`,

@@ -48,11 +48,9 @@ export const topicHandlers = Effect.gen(function* () {
       )
       const page = matched.slice(0, programLimits.namesReleasedAtOnce)
       const names = page.map((each) => ({ name: each.name!, restrictions: Object.fromEntries(restrictionsOf(each)) }))
-      const commands = isDryRun
-        ? []
-        : page.map(({ kind, name }) =>
-            buildVacancyChange(log.state, name!, kind === "retired" ? { kind, name: name! } : FREE)
-          )
+      const commands = (isDryRun ? [] : page).map(({ kind, name }) =>
+        buildVacancyChange(log.state, name!, kind === "retired" ? { kind, name: name! } : FREE)
+      )
       const results = yield* Effect.mapError(changeItems(commands.map(log.submit)), unavailable)
       if (results.some(({ result }) => result !== "configured"))
         return yield* unavailable("a name has changed meanwhile: run the command again")

@@ -102,11 +102,8 @@ export const remove = adminCommand(function* (cluster, flags: Selection & Confir
     yield* requireConfirmation(flags, tableWith(""), refusal)
   }
   for (const some of Arrays.chunksOf(isDryRun ? [] : topics, programLimits.topicsDeletedAtOnce)) {
-    const refusals = yield* deleteTopics(
-      cluster,
-      some.map(({ name }) => name),
-      timeoutMs
-    )
+    const names = some.map(({ name }) => name)
+    const refusals = yield* deleteTopics(cluster, names, timeoutMs)
     for (const topic of some)
       if (refusals.has(topic.name)) topic.error = explainFailure(refusals.get(topic.name)!).message
   }

@@ -7,14 +7,16 @@ import { INLINE_CONFIG, isInline, parsePlacement, PLACEMENT_CONFIG } from "#core
 import { restrictionsText } from "#core/model/restrictions.ts"
 import { TopicCommand, type TopicDescription, type VacantName } from "./requests.ts"
 import { invalid } from "../../process/command-failed.ts"
-import { type ClusterFlags, connectCommand } from "../shared/cluster-client.ts"
+import { type ClusterFlags, clusterCommand } from "../shared/cluster-client.ts"
 import { adminCommand, withAdmin } from "../shared/admin-client.ts"
 import { parseChanges } from "../shared/changes.ts"
-import { type Lines, linesText, quietly, report, tableOr, textTable } from "../shared/output.ts"
+import { type Lines, linesText, report, tableOr, textTable } from "../shared/output.ts"
 import { createWithPlacement, readConfigs } from "./create-with-placement.ts"
 import type { CreateFlags } from "./flags.ts"
 import { type TopicConfig } from "#core/client/admin/topic-configs.ts"
 import { bytesText, isoSeconds, plural } from "#core/model/text/formatting.ts"
+
+type Named = ClusterFlags & { readonly name: string }
 
 const CLUSTER_DEFAULT = -1
 
@@ -58,22 +60,16 @@ const configsOf = Effect.fnUntraced(function* ({ placement, region, inline, topi
   return (yield* parseChanges([...own, ...topicConfigs])) as ReadonlyMap<string, string>
 })
 
-export const describe = Effect.fnUntraced(function* (
-  flags: ClusterFlags & { readonly name: string; readonly allConfigs: boolean }
-) {
+export const describe = clusterCommand(TopicCommand, function* (send, flags: Named & { readonly allConfigs: boolean }) {
   const { name, allConfigs } = flags
-  const send = yield* connectCommand(flags, TopicCommand)
   const topic = yield* send("describe", { name })
   const all = yield* withAdmin(flags, (cluster) => readConfigs(cluster, name))
   const configs = all.filter(({ from }) => allConfigs || from === "topic")
   return yield* report({ ...topic, configs }, () => descriptionText(topic, configs))
-}, quietly)
+})
 
-export const release = Effect.fnUntraced(function* (
-  flags: ClusterFlags & { readonly name: string; readonly dryRun: boolean }
-) {
+export const release = clusterCommand(TopicCommand, function* (send, flags: Named & { readonly dryRun: boolean }) {
   const { name: pattern, dryRun: isDryRun } = flags
-  const send = yield* connectCommand(flags, TopicCommand)
   const names: Array<VacantName> = []
   let remaining: number
   do {
@@ -84,14 +80,10 @@ export const release = Effect.fnUntraced(function* (
   const total = names.length + remaining
   const rows = names.map(({ name, restrictions }) => [name, restrictionsText(new Map(Object.entries(restrictions)))])
   const summary = `${isDryRun ? "would release" : "released"} ${plural(total, "name")}`
-  return yield* report({ isDryRun, total, names }, () =>
-    total === 0
-      ? linesText([
-          "no matching name can be released. A name that a topic has, or that a mirror reserves, does not count"
-        ])
-      : linesText(textTable(["name", "restrictions"], rows), [summary])
-  )
-}, quietly)
+  const none = "no matching name can be released. A name that a topic has, or that a mirror reserves, does not count"
+  const text = total === 0 ? linesText([none]) : linesText(textTable(["name", "restrictions"], rows), [summary])
+  return yield* report({ isDryRun, total, names }, () => text)
+})
 
 export const descriptionText = (topic: TopicDescription, configs: ReadonlyArray<TopicConfig>): string => {
   const facts = [

@@ -56,12 +56,8 @@ const describeListeners = (topology: Topology) => {
     })
   })
   const refusals = new Set([exposureProblem(topology, "0.0.0.0", "0.0.0.0"), ...agents.map(automaticGuestProblem)])
-  return {
-    clientPorts,
-    refusals: [...refusals].flatMap((why) =>
-      why === undefined ? [] : `an agent with default flags does not start: ${why}`
-    )
-  }
+  const reasons = [...refusals].filter((why) => why !== undefined)
+  return { clientPorts, refusals: reasons.map((why) => `an agent with default flags does not start: ${why}`) }
 }
 
 export const check = Effect.fnUntraced(function* (source: TopologySource) {
@@ -91,12 +87,7 @@ export const check = Effect.fnUntraced(function* (source: TopologySource) {
       const guest = guestPort === null ? "no guest port" : `guest port ${guestPort} in the other regions`
       return `${protocol} clients of ${region}: port ${port} in ${region}, and ${guest}`
     })
-    return [
-      summary,
-      ...(agentRegions(topology.regions).length > 1 ? ports : []),
-      ...certificates,
-      ...warnings,
-      ""
-    ].join("\n")
+    const hasGuests = agentRegions(topology.regions).length > 1
+    return [summary, ...(hasGuests ? ports : []), ...certificates, ...warnings, ""].join("\n")
   })
 })

@@ -42,11 +42,7 @@ import { explainLog, SHARD } from "../shared/offline-log.ts"
 import { dryRunNote, print, printable, quietly, report } from "../shared/output.ts"
 import { readCredentials } from "./import/read-credentials.ts"
 
-interface Target {
-  readonly bootstrapServer: string | undefined
-  readonly commandConfig: string | undefined
-  readonly config: string | undefined
-}
+type Target = ClusterFlags & { readonly config: string | undefined }
 
 export const set = Effect.fnUntraced(function* (
   flags: Target & { readonly name: string; readonly passwordFile: string | undefined; readonly iterations: number }
@@ -106,39 +102,32 @@ export const importUsers = Effect.fnUntraced(function* (
 }, quietly)
 
 /** Validates all credentials before the first one is stored. */
-const usersOf = (
-  credentials: ReadonlyArray<UserCredential>
-): Effect.Effect<ReadonlyArray<StoredUser>, CommandFailed> => {
+const usersOf = Effect.fnUntraced(function* (credentials: ReadonlyArray<UserCredential>) {
   const problem = credentials.map(credentialProblem).find((each) => each !== undefined)
-  if (problem !== undefined) return invalid(problem)
-  const encoded = (credential: UserCredential) => ({
-    mechanism: credential.mechanism,
-    value: credentialRowOf(credential)[1]
-  })
+  if (problem !== undefined) return yield* invalid(problem)
+  const encoded = (each: UserCredential) => ({ mechanism: each.mechanism, value: credentialRowOf(each)[1] })
   const byUser = Map.groupBy(credentials, ({ user }) => user)
-  return Effect.succeed(Array.from(byUser, ([user, own]) => ({ user, credentials: own.map(encoded) })))
-}
+  return Array.from(byUser, ([user, own]): StoredUser => ({ user, credentials: own.map(encoded) }))
+})
 
 interface UserStore {
   readonly list: Effect.Effect<ReadonlyArray<ListedCredential>, CommandFailed>
   readonly change: (request: StoreUsers) => Effect.Effect<ReadonlyArray<UserChange>, CommandFailed>
 }
 
-const openUsers = (target: Target): Effect.Effect<UserStore, CommandFailed, Scope.Scope> => {
+const openUsers = Effect.fnUntraced(function* (
+  target: Target
+): Effect.fn.Return<UserStore, CommandFailed, Scope.Scope> {
   const { config, bootstrapServer, commandConfig } = target
-  if (hasTopology(config) && bootstrapServer === undefined && commandConfig === undefined) return openInDatabase(config)
-  return config === undefined
-    ? openThroughAgents(target)
-    : invalid(
-        "--config connects to the database, but --bootstrap-server and --command-config connect to an agent: use only one of the two"
-      )
-}
-
-const openThroughAgents = (flags: ClusterFlags): Effect.Effect<UserStore, CommandFailed> =>
-  Effect.map(connectCommand(flags, UsersCommand), (send) => ({
-    list: send("list", {}),
-    change: (request) => send("store", request)
-  }))
+  if (hasTopology(config) && (bootstrapServer ?? commandConfig) === undefined) return yield* openInDatabase(config)
+  if (config !== undefined) {
+    return yield* invalid(
+      "--config connects to the database, but --bootstrap-server and --command-config connect to an agent: use only one of the two"
+    )
+  }
+  const send = yield* connectCommand(target, UsersCommand)
+  return { list: send("list", {}), change: (request) => send("store", request) }
+})
 
 const openInDatabase = Effect.fnUntraced(function* (
   config: TopologySource

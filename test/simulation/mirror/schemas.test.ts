@@ -3,8 +3,9 @@
  * Method: the program's code on simulated agents, with a simulated source and two fake registries.
  */
 import { assert, it, onTestFinished } from "vitest"
+import type { PromoteFlags } from "../../../bin/commands/mirror/flags.ts"
 import { planText } from "../../../bin/commands/mirror/plan-text.ts"
-import { type PromoteFlags, promoteTopics } from "../../../bin/commands/mirror/promote.ts"
+import { promoteTopics } from "../../../bin/commands/mirror/promote.ts"
 import { connectFakes, FakeRegistry } from "../../fakes/schema-registry.ts"
 import { changeLimits } from "../../support/limits.ts"
 import { ScriptedMirror } from "./scripted-mirror.ts"

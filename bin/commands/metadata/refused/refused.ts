@@ -5,28 +5,35 @@
  * The exit code is 0 only if the command has processed everything, so that a script can delete after an export.
  */
 import { Effect, Schedule } from "effect"
+import * as Entropy from "#backends/entropy.ts"
+import * as FollowedLog from "#core/log/tail/followed-log.ts"
 import { isOpen, readLosses } from "#core/log/tail/log-history.ts"
 import { plural } from "#core/model/text/formatting.ts"
 import { isLocalSet } from "#core/model/topic-placement.ts"
-import { type Bucket, ObjectStoreError } from "#core/ports/object-store.ts"
+import { MetadataStore } from "#core/ports/metadata-store.ts"
+import { type Bucket } from "#core/ports/object-store.ts"
 import { withActiveBuckets } from "#regions/active-bucket-sets.ts"
+import { type Topology } from "#regions/topology/topology.ts"
+import { hasClusterIdentity } from "#replication/buckets/bucket-identity.ts"
+import { forgetMissing } from "#replication/copies/copy-engine.ts"
 import { copyLimits } from "#replication/copies/limits.ts"
-import { withRetries } from "#replication/copies/present.ts"
-import { UNFINISHED_SALVAGE } from "#replication/copies/scrub/full-scrub.ts"
+import { withRetries, deleteKeys } from "#replication/copies/present.ts"
+import { UNFINISHED_SALVAGE, findOrphanDeletionRisk, type FoundBucket } from "#replication/copies/scrub/full-scrub.ts"
 import { within } from "#replication/quorum/timeouts.ts"
 import { type KeptObject, listKept } from "#replication/recovery/kept-objects.ts"
+import { REFUSED_PREFIX } from "#replication/recovery/refused-keys.ts"
 import { noteReleased, readSkippedRanges } from "#replication/recovery/skipped-ranges.ts"
 import { programLimits } from "../../../limits.ts"
 import { CommandFailed, failed, invalid } from "../../../process/command-failed.ts"
 import { readTopology } from "../../../process/topology-file.ts"
+import { refuseReplacedDatabase } from "../../shared/offline-archive.ts"
 import { openAll } from "../../shared/offline-buckets.ts"
-import { explainLog, openLog } from "../../shared/offline-log.ts"
+import { explainLog, openLog, type OfflineLog } from "../../shared/offline-log.ts"
 import { print, quietly, report } from "../../shared/output.ts"
+import type { RefusedFlags } from "../flags.ts"
 import { openToRead } from "../metadata.ts"
-import { deleteObjects, requireNewestTimeline, requireSafeDeletion } from "./deletion.ts"
-import { createExport, exportObject } from "./export.ts"
-import { countFooter } from "./reading.ts"
-import { problemOf, type RefusedFlags, Tally, textOf } from "./report.ts"
+import { createExport, exportObject, countFooter } from "./reading.ts"
+import { problemOf, Tally, textOf } from "./report.ts"
 
 export const run = Effect.fnUntraced(
   function* (flags: RefusedFlags) {
@@ -69,13 +76,8 @@ export const run = Effect.fnUntraced(
     const result = tally.result()
     return yield* report(result, () => textOf(result, flags), problemOf(result, flags))
   },
-  Effect.mapError((error) =>
-    error instanceof CommandFailed
-      ? error
-      : error instanceof ObjectStoreError
-        ? failed(error.message)
-        : explainLog(error)
-  ),
+  Effect.catchTag("ObjectStoreError", ({ message }) => failed(message)),
+  Effect.mapError((error) => (error instanceof CommandFailed ? error : explainLog(error))),
   quietly
 )
 
@@ -99,3 +101,38 @@ const withFailuresNoted = (bucket: Bucket, { unavailable }: Tally): Bucket => {
         )
   return { ...bucket, store: { ...bucket.store, list } }
 }
+
+/** Kept objects are deleted under the same conditions as the orphans of `meridian scrub --delete-orphans`. */
+const requireSafeDeletion = ({ source }: OfflineLog, found: ReadonlyArray<FoundBucket>) =>
+  Effect.flatMap(findOrphanDeletionRisk(source, found), (risk) => (risk ? failed(`--delete: ${risk}`) : Effect.void))
+
+/** The archive also reveals a later database whose agents have not written a restore guard yet. */
+const requireNewestTimeline = ({ source: { store, shard } }: OfflineLog, topology: Topology) =>
+  refuseReplacedDatabase(topology).pipe(
+    Effect.provide(FollowedLog.layer({ shard })),
+    Effect.provideService(MetadataStore, store),
+    Effect.provide(Entropy.layer)
+  )
+
+/** Returns the number of deleted objects. It may be interrupted and repeated. */
+const deleteObjects = Effect.fnUntraced(function* (
+  log: OfflineLog,
+  found: ReadonlyArray<FoundBucket>,
+  objects: ReadonlyArray<KeptObject>
+) {
+  const deletable = objects.filter(({ isDeletable }) => isDeletable)
+  if (deletable.length === 0) return 0
+  yield* requireSafeDeletion(log, found)
+  const segments = deletable.flatMap(({ key, address }) => (key.startsWith(REFUSED_PREFIX) ? [] : [address]))
+  const names = found.map(({ name }) => name)
+  yield* forgetMissing(log.source.store, segments, names)
+  const copies = deletable.flatMap(({ key, copies }) => copies.map(({ bucket }) => ({ key, bucket })))
+  for (const [bucket, ofBucket] of Map.groupBy(copies, ({ bucket }) => bucket)) {
+    if (!(yield* hasClusterIdentity(bucket.store, log.clusterId))) {
+      return yield* failed(`--delete: bucket ${bucket.name} has not confirmed that it belongs to this cluster`)
+    }
+    const keys = ofBucket.map(({ key }) => key)
+    yield* withRetries(deleteKeys(bucket, keys))
+  }
+  return deletable.length
+})

@@ -1,5 +1,6 @@
 /** Counts what `meridian metadata refused` finds, and formats its report [pure]. */
 import { type LogState } from "#core/log/state/log-state.ts"
+import { sumOf } from "#core/model/collections/sum-of.ts"
 import { bytesText, isoSeconds, plural } from "#core/model/text/formatting.ts"
 import { isLocalSet, regionOfLocalSet } from "#core/model/topic-placement.ts"
 import { parseUuid, type Uuid, uuidToBase64 } from "#core/model/uuid.ts"
@@ -8,18 +9,8 @@ import { matches } from "#replication/mirror/document/topic-patterns.ts"
 import { type KeptObject } from "#replication/recovery/kept-objects.ts"
 import { REFUSAL_TEXTS } from "#replication/recovery/refused-keys.ts"
 import { programLimits } from "../../../limits.ts"
-import { type TopologySource } from "../../../process/topology-source.ts"
 import { dryRunNote, linesText, listed, textTable } from "../../shared/output.ts"
-
-export interface RefusedFlags {
-  readonly config: TopologySource
-  readonly exportFile: string | undefined
-  readonly topics: ReadonlyArray<string>
-  readonly set: string | undefined
-  readonly isDelete: boolean
-  readonly dryRun: boolean
-  readonly accept: boolean
-}
+import type { RefusedFlags } from "../flags.ts"
 
 interface Row {
   /** Null if the log does not know the topic. The id is null too in the rows that count all other topics. */
@@ -33,29 +24,19 @@ interface Row {
   untilMs: number
 }
 
-interface RefusedResult {
-  readonly dryRun: boolean
-  readonly objects: number
-  readonly deleted: number
-  /** The segments that cannot be deleted yet. */
-  readonly undecided: number
-  readonly topics: ReadonlyArray<Row>
-  readonly unreadableCount: number
-  readonly unreadable: ReadonlyArray<{ readonly key: string; readonly why: string }>
-  readonly unavailableBuckets: ReadonlyArray<{ readonly bucket: string; readonly why: string }>
-  readonly unexportedSets: ReadonlyArray<string>
-}
+type RefusedResult = ReturnType<Tally["result"]>
 
 export class Tally {
   objects = 0
   deleted = 0
+  /** The segments that cannot be deleted yet. */
   undecided = 0
   /** The reason for each bucket that could not be listed. */
   readonly unavailable: Map<string, string>
   readonly #flags: RefusedFlags
   readonly #state: LogState
   readonly #rows = new Map<string, Row>()
-  readonly #unreadable: Array<RefusedResult["unreadable"][number]> = []
+  readonly #unreadable: Array<{ readonly key: string; readonly why: string }> = []
   #unreadableCount = 0
   readonly #unexportedSets = new Set<string>()
 
@@ -112,7 +93,7 @@ export class Tally {
     if (this.#unreadableCount++ < programLimits.refusedUnreadableMax) this.#unreadable.push({ key, why })
   }
 
-  result(): RefusedResult {
+  result() {
     const sortKeyOf = (row: Row): string => `${topicTextOf(row)} ${row.reason}`
     return {
       dryRun: this.#flags.dryRun,
@@ -138,14 +119,10 @@ const REASON_TEXTS: Readonly<Record<string, string>> = {
 
 export const textOf = (result: RefusedResult, flags: RefusedFlags): string => {
   const { topics, unreadable, unreadableCount, unavailableBuckets } = result
-  const rows = topics.map((row) => [
-    topicTextOf(row),
-    row.reason,
-    String(row.records),
-    bytesText(row.bytes),
-    isoSeconds(row.fromMs),
-    isoSeconds(row.untilMs)
-  ])
+  const rows = topics.map((row) => {
+    const times = [row.fromMs, row.untilMs].map(isoSeconds)
+    return [topicTextOf(row), row.reason, row.records, bytesText(row.bytes), ...times]
+  })
   const text = linesText(
     rows.length === 0 ? [] : textTable(["topic", "reason", "records", "bytes", "from", "until"], rows),
     Array.from(new Set(topics.map(({ reason }) => reason)), (reason) => `${reason}: ${REASON_TEXTS[reason]}`),
@@ -167,7 +144,7 @@ export const textOf = (result: RefusedResult, flags: RefusedFlags): string => {
 }
 
 const summaryOf = (result: RefusedResult, flags: RefusedFlags): string => {
-  const count = result.topics.reduce((sum, { records }) => sum + records, 0)
+  const count = sumOf(result.topics, (row) => row.records)
   const records = plural(count, "record")
   if (flags.accept) return `${result.deleted} of ${plural(result.objects, "object")} deleted`
   if (flags.exportFile !== undefined && !flags.dryRun) return `${records} written to ${flags.exportFile}`
@@ -178,10 +155,8 @@ const summaryOf = (result: RefusedResult, flags: RefusedFlags): string => {
 }
 
 /** Returns why the command fails after its report, if it does. */
-export const problemOf = (
-  result: RefusedResult,
-  { isDelete, accept, dryRun, topics }: RefusedFlags
-): string | undefined => {
+export const problemOf = (result: RefusedResult, flags: RefusedFlags): string | undefined => {
+  const { isDelete, accept, dryRun, topics } = flags
   if (result.unavailableBuckets.length > 0) {
     return `not all buckets could be listed: ${result.unavailableBuckets.map(({ bucket }) => bucket).join(", ")}`
   }

@@ -58,12 +58,8 @@ export const produce = adminCommand(function* (cluster, flags: ProduceFlags) {
     yield* Effect.mapError(sending, (error) => {
       const { message, exitCode } = explainFailure(error)
       const rest = lineNumber === firstNumber ? "" : `, and some up to line ${lineNumber} may be`
-      return lineNumber === 1
-        ? error
-        : new CommandFailed({
-            message: `${message}. The lines before line ${firstNumber} are written${rest}`,
-            exitCode
-          })
+      const written = `The lines before line ${firstNumber} are written${rest}`
+      return lineNumber === 1 ? error : new CommandFailed({ message: `${message}. ${written}`, exitCode })
     })
     if (problem !== undefined) yield* invalid(`${problem}. The command ${summary()} before that line`)
   })
@@ -71,10 +67,8 @@ export const produce = adminCommand(function* (cluster, flags: ProduceFlags) {
   else yield* showProgress(summary)
   yield* forEachRound(process.stdin, sendLines)
   const partitions = Array.from(lastOffsets, ([partition, lastOffset]) => ({ partition, lastOffset }))
-  const place =
-    partitions.length === 1
-      ? `, up to offset ${partitions[0]!.lastOffset} of partition ${partitions[0]!.partition}`
-      : ""
+  const only = partitions.length === 1 ? partitions[0] : undefined
+  const place = only === undefined ? "" : `, up to offset ${only.lastOffset} of partition ${only.partition}`
   return yield* report({ isDryRun, topic, records, partitions }, () => `${summary()}${place}\n`)
 })
 

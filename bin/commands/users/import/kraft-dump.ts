@@ -5,25 +5,17 @@
  *   | offset: 23 CreateTime: … payload: {"type":"USER_SCRAM_CREDENTIAL_RECORD","version":0,"data":{…}}
  */
 import { Option, Schema } from "effect"
-import { type MetadataRecord, recordsMissing } from "./kraft-records.ts"
+import { type MetadataRecord, recordsMissing, TRANSACTION_TYPES } from "./kraft-records.ts"
 
 const NAMED = { name: Schema.String, mechanism: Schema.Int }
 const KEYS = { salt: Schema.String, storedKey: Schema.String, serverKey: Schema.String, iterations: Schema.Int }
 
-const decodePayload = Schema.decodeUnknownOption(
-  Schema.fromJsonString(
-    Schema.Union([
-      Schema.Struct({
-        type: Schema.Literal("USER_SCRAM_CREDENTIAL_RECORD"),
-        data: Schema.Struct({ ...NAMED, ...KEYS })
-      }),
-      Schema.Struct({ type: Schema.Literal("REMOVE_USER_SCRAM_CREDENTIAL_RECORD"), data: Schema.Struct(NAMED) }),
-      Schema.Struct({
-        type: Schema.Literals(["BEGIN_TRANSACTION_RECORD", "END_TRANSACTION_RECORD", "ABORT_TRANSACTION_RECORD"])
-      })
-    ])
-  )
-)
+const Payload = Schema.Union([
+  Schema.Struct({ type: Schema.Literal("USER_SCRAM_CREDENTIAL_RECORD"), data: Schema.Struct({ ...NAMED, ...KEYS }) }),
+  Schema.Struct({ type: Schema.Literal("REMOVE_USER_SCRAM_CREDENTIAL_RECORD"), data: Schema.Struct(NAMED) }),
+  Schema.Struct({ type: Schema.Literals(TRANSACTION_TYPES) })
+])
+const decodePayload = Schema.decodeUnknownOption(Schema.fromJsonString(Payload))
 
 export const isDump = (text: string): boolean => /^\s*Dumping |"type":\s*"\w+_RECORD"/m.test(text)
 
@@ -61,8 +53,6 @@ const recordOf = (payload: string, index: number): MetadataRecord => {
     throw new Error(`line ${index + 1} is truncated or changed: give the directory __cluster_metadata-0`)
   if (record.type !== "USER_SCRAM_CREDENTIAL_RECORD") return record
   const bytesOf = (field: "salt" | "storedKey" | "serverKey"): Buffer => Buffer.from(record.data[field], "base64")
-  return {
-    ...record,
-    data: { ...record.data, salt: bytesOf("salt"), storedKey: bytesOf("storedKey"), serverKey: bytesOf("serverKey") }
-  }
+  const keys = { salt: bytesOf("salt"), storedKey: bytesOf("storedKey"), serverKey: bytesOf("serverKey") }
+  return { ...record, data: { ...record.data, ...keys } }
 }

@@ -10,11 +10,17 @@ interface Named {
   readonly mechanism: number
 }
 
+export const TRANSACTION_TYPES = [
+  "BEGIN_TRANSACTION_RECORD",
+  "END_TRANSACTION_RECORD",
+  "ABORT_TRANSACTION_RECORD"
+] as const
+
 /** The type names are the ones that kafka-dump-log prints. */
 export type MetadataRecord =
   | { readonly type: "USER_SCRAM_CREDENTIAL_RECORD"; readonly data: Named & Omit<ScramCredential, "mechanism"> }
   | { readonly type: "REMOVE_USER_SCRAM_CREDENTIAL_RECORD"; readonly data: Named }
-  | { readonly type: "BEGIN_TRANSACTION_RECORD" | "END_TRANSACTION_RECORD" | "ABORT_TRANSACTION_RECORD" }
+  | { readonly type: (typeof TRANSACTION_TYPES)[number] }
 
 /** A transaction (KIP-868) takes effect only when it ends. A migration from ZooKeeper is one such transaction. */
 export const credentialsAfter = (records: Iterable<MetadataRecord>): ReadonlyArray<UserCredential> => {

@@ -1,6 +1,7 @@
 /** Goal: a drill that cannot be done as it is asked for says so at once, with the flag and the fix. Method: flags as users may give them. */
 import { assert, describe, it } from "@effect/vitest"
-import { type DrillFlags, parseRegions, planDrill } from "../../../../../bin/commands/drill/plan.ts"
+import type { DrillFlags } from "../../../../../bin/commands/drill/flags.ts"
+import { parseRegions, planDrill } from "../../../../../bin/commands/drill/plan.ts"
 
 const FLAGS: DrillFlags = {
   killRegion: "west",

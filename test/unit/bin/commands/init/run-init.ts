@@ -3,7 +3,8 @@ import { globSync, readFileSync, statSync } from "node:fs"
 import { join, relative } from "node:path"
 import { Effect } from "effect"
 import { vi } from "vitest"
-import { type InitFlags, run } from "../../../../../bin/commands/init/init.ts"
+import type { InitFlags } from "../../../../../bin/commands/init/flags.ts"
+import { run } from "../../../../../bin/commands/init/init.ts"
 import { temporaryDirectory } from "../../temporary-directory.ts"
 
 export const THREE_REGIONS = {
