@@ -113,13 +113,17 @@ const findSuspect = Effect.fnUntraced(function* (cluster: Cluster, group: GroupR
   const rows = group.partitions.filter((row) => row === worst || isBlockedToo(row))
   const read = (row: PartitionReport) => {
     const from = Math.max(row.offset, row.logStartOffset ?? 0)
-    return Effect.map(findNextRecord(cluster, { ...row, offset: from }), (next) => ({ row, from, next }))
+    return Effect.map(findNextRecord(cluster, { ...row, offset: from }, true), (next) => ({ row, from, next }))
   }
   const { suspectsMax, requestsInFlight } = groupCommandLimits
   const found = yield* Effect.forEach(rows.slice(0, suspectsMax), read, { concurrency: requestsInFlight })
   const timeOf = ({ next }: (typeof found)[number]): number => next?.timestamp ?? Infinity
   return { ...found.reduce((oldest, each) => (timeOf(each) < timeOf(oldest) ? each : oldest)), suspects: rows.length }
 })
+
+const UNCOMMITTED =
+  "With isolation.level=read_uncommitted, which is Java's default, the next record is in an aborted or open transaction. To see it:"
+const COMMITTED = "The following steps apply only with isolation.level=read_committed."
 
 /** The reset names an offset and not a shift, so that running it twice skips only one record. */
 const nextSteps = Effect.fnUntraced(function* (cluster: Cluster, group: GroupReport, flags: ClusterFlags) {
@@ -135,20 +139,29 @@ const nextSteps = Effect.fnUntraced(function* (cluster: Cluster, group: GroupRep
   const { topic, partition } = row
   const offset = next?.offset
   const doubt = `Any of ${suspects} partitions may have the record that blocks them, so confirm it in the application's log.`
-  const look = [
-    ...(suspects > 1 ? [doubt] : []),
-    `To see the first record of ${placeText(row)} that the group has not finished:`,
-    commandLine("topic consume", topic, "--partition", partition, "--offset", offset ?? from, "--count", 1)
-  ]
-  // A reset would make a consumer that began at the end read the whole partition.
-  if (row.offset < 0) return [...look, "The group has no offset there, so it may have started at a later record."]
-  // A reset must not skip a record that an open transaction still hides.
-  if (group.condition === "slow" || offset === undefined) return look
-  return [
-    ...look,
+  const show = (at: number, ...more: Lines): string =>
+    commandLine("topic consume", topic, "--partition", partition, "--offset", at, "--count", 1, ...more)
+  // A reset would make a consumer that began at the end read the whole partition, and it must not skip a record that an
+  // open transaction still hides.
+  const maySkip = row.offset >= 0 && group.condition !== "slow" && offset !== undefined
+  const how =
     group.members.length > 0
       ? "To skip it, stop all consumers of the group, and run:"
-      : "If the application fails on it, skip it with:",
-    commandLine("group reset", group.name, "--topic", topic, "--partition", partition, "--to-offset", offset + 1)
+      : "If the application fails on it, skip it with:"
+  const skip = (at: number): Lines =>
+    maySkip
+      ? [how, commandLine("group reset", group.name, "--topic", topic, "--partition", partition, "--to-offset", at + 1)]
+      : []
+  // A group does not report its isolation level, so the steps cover both if their next records differ.
+  const first = offset === from ? next : yield* findNextRecord(cluster, { ...row, offset: from }, false)
+  const isHidden = first?.timestamp !== undefined && first.offset < (offset ?? Infinity)
+  return [
+    ...(suspects > 1 ? [doubt] : []),
+    ...(isHidden ? [UNCOMMITTED, show(first.offset, "--read-uncommitted"), ...skip(first.offset), COMMITTED] : []),
+    `To see the first record of ${placeText(row)} that the group has not finished:`,
+    show(offset ?? from),
+    ...(row.offset < 0
+      ? ["The group has no offset there, so it may have started at a later record."]
+      : skip(offset ?? from))
   ]
 })

@@ -161,13 +161,13 @@ interface NextRecord {
 }
 
 /**
- * Returns the first committed record from `start` on, or undefined if it finds none. A group's offset often
- * names a transaction marker or a gap that compaction has left, and skipping that would not help. If the records cannot be
- * read or decoded, the result has only the offset of `start`.
+ * Returns the first record from `start` on that a consumer with this isolation level reads, or undefined if it finds none.
+ * A group's offset often names a transaction marker or a gap that compaction has left, and skipping that would not help. If
+ * the records cannot be read or decoded, the result has only the offset of `start`.
  */
 export const findNextRecord = Effect.fnUntraced(
-  function* (cluster: Cluster, start: PartitionOffset) {
-    const options = { partitionBytes: clientLimits.consumerPartitionBytesMax, timeoutMs, isReadCommitted: true }
+  function* (cluster: Cluster, start: PartitionOffset, isReadCommitted: boolean) {
+    const options = { partitionBytes: clientLimits.consumerPartitionBytesMax, timeoutMs, isReadCommitted }
     for (let { offset } = start, fetches = 0; fetches < groupCommandLimits.recordFetchesMax; fetches++) {
       const { batches, nextOffset } = (yield* fetchOnce(cluster, [{ ...start, offset }], options))[0]!
       const found = yield* Effect.try(() => firstRecordIn(batches, offset))
@@ -182,6 +182,7 @@ export const findNextRecord = Effect.fnUntraced(
 const firstRecordIn = (batches: Buffer, offsetMin: number): NextRecord | undefined => {
   const record = new RecordCursor()
   for (let at = 0; at < batches.length; at += batchBytes(batches, at)) {
+    if (isControl(batches, at)) continue
     record.open(batches, at)
     while (record.next()) if (record.offset >= offsetMin) return { offset: record.offset, timestamp: record.timestamp }
   }

@@ -219,6 +219,11 @@ it.live(
       run(describe, name)
     )
     assert.match(await stepsAt(1), /--offset 4 --count 1 .*--to-offset 5 /s)
+    // A read_uncommitted consumer is stuck at the aborted record, and must not skip the committed one after it.
+    for (const offset of [1, 2])
+      assert.match(await stepsAt(offset), /--offset 2 --count 1 --read-uncommitted .*--to-offset 3 .*--to-offset 5 /s)
+    assert.notInclude(await stepsAt(3), "uncommitted")
+    assert.include(await stepsAt(6), "--offset 6 --count 1 --read-uncommitted ")
     assert.notInclude(await stepsAt(6), "group reset")
     assert.match(await stepsAt(0, "-app"), /group reset --topic .* -- -app\n/)
     assert.notInclude(await stepsAt(0, "a\tpp"), "group reset")
