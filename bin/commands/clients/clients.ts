@@ -3,7 +3,7 @@
  *
  * Clients choose their ids and the names of their libraries, so every cell is escaped before it is measured.
  */
-import { Effect } from "effect"
+import { Effect, Record } from "effect"
 import { firstItemsText } from "#core/model/text/formatting.ts"
 import {
   type Application,
@@ -25,9 +25,7 @@ import { type ClusterFlags, connectCommand } from "../shared/cluster-client.ts"
 import { type Lines, linesText, listed, quietly, report, textTable } from "../shared/output.ts"
 import { textOf } from "../status/text.ts"
 
-interface Detail {
-  readonly verbose: boolean
-}
+type Detail = { readonly verbose: boolean }
 
 export const run = Effect.fnUntraced(function* (flags: ClusterFlags & ClientFilter & Detail) {
   const { bootstrapServer: _server, commandConfig: _config, verbose, ...filter } = flags
@@ -39,21 +37,21 @@ export const run = Effect.fnUntraced(function* (flags: ClusterFlags & ClientFilt
   return yield* report(yield* send("list", filter), (list) => clientsText(list, { verbose }))
 }, quietly)
 
-const PATTERN_FLAGS = [
-  ["clientIds", "--client-id"],
-  ["principals", "--principal"],
-  ["libraries", "--library"],
-  ["regions", "--region"],
-  ["topics", "--topic"]
-] as const
+const FLAGS = {
+  clientIds: "client-id",
+  principals: "principal",
+  libraries: "library",
+  regions: "region",
+  topics: "topic"
+}
 
 /** Agents check the same limits, but their message names the field of the request instead of the flag. */
 export const findPatternProblem = (filter: Partial<ClientFilter>): string | undefined => {
   const { filterPatternsMax: countMax, filterPatternLengthMax: lengthMax } = clientListLimits
-  for (const [field, flag] of PATTERN_FLAGS) {
+  for (const [field, flag] of Record.toEntries(FLAGS)) {
     const patterns = filter[field] ?? []
-    if (patterns.length > countMax) return `${flag}: give at most ${countMax} values`
-    if (patterns.some(({ length }) => length > lengthMax)) return `${flag}: use at most ${lengthMax} characters`
+    if (patterns.length > countMax) return `--${flag}: give at most ${countMax} values`
+    if (patterns.some(({ length }) => length > lengthMax)) return `--${flag}: use at most ${lengthMax} characters`
   }
   return undefined
 }

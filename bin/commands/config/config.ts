@@ -10,17 +10,10 @@ import { type Setting } from "#core/config/setting.ts"
 import { defaultSettingsOf, nearestSetting, SETTING_SECTIONS, settingByName, SETTINGS } from "#core/config/settings.ts"
 import { classWritten } from "#regions/topology/topology.ts"
 import { readAgentOverrides, readTopologyOfBuckets, wrongSettings } from "../../process/topology-file.ts"
-import { hasTopology, sourceName, type TopologySource } from "../../process/topology-source.ts"
+import { hasTopology, sourceName } from "../../process/topology-source.ts"
 import { wrapped } from "../shared/help.ts"
 import { print, printable, report, textTable } from "../shared/output.ts"
-
-interface ConfigFlags {
-  /** The settings to show. An empty list means all settings. */
-  readonly names: ReadonlyArray<string>
-  readonly config: TopologySource
-  /** The values of `--setting`, as NAME=VALUE. */
-  readonly settings: ReadonlyArray<string>
-}
+import type { ConfigFlags } from "./flags.ts"
 
 export const run = Effect.fnUntraced(function* (flags: ConfigFlags) {
   const unknown = flags.names.filter((name) => !settingByName.has(name))
@@ -28,9 +21,8 @@ export const run = Effect.fnUntraced(function* (flags: ConfigFlags) {
     return yield* wrongSettings(unknown.map((path) => ({ path, message: `no such setting${nearestSetting(path)}` })))
   }
   const topology = hasTopology(flags.config) ? sourceName(flags.config) : null
-  const { settings, settingSources, bucketClass } = yield* topology === null
-    ? withoutTopology(flags)
-    : withTopology(flags)
+  const readSettings = topology === null ? withoutTopology(flags) : withTopology(flags)
+  const { settings, settingSources, bucketClass } = yield* readSettings
   const defaults = defaultSettingsOf(bucketClass)
   const rows = (flags.names.length > 0 ? flags.names : [...settingByName.keys()]).map((name) => {
     const setting = settingByName.get(name)!

@@ -1,18 +1,21 @@
 /** The flags and help of `meridian config`. */
 import { Effect } from "effect"
 import { Argument } from "effect/cli"
-import { command, listedIn } from "../shared/command.ts"
+import { command, listedIn, type Flags } from "../shared/command.ts"
 import { argument, config, settingFlags } from "../shared/common-flags.ts"
+
+export type ConfigFlags = Flags<typeof configFlags>
+const configFlags = {
+  names: argument("setting", "Settings to show (default: all)").pipe(Argument.variadic()),
+  config,
+  settings: settingFlags
+}
 
 export const configCommand = command("config", {
   summary: "Shows the settings that an agent would use here, and the source of each; --help describes them all",
   changes: "nothing",
   examples: ["meridian config flush.interval.ms --config topology.yaml"],
-  flags: {
-    names: argument("setting", "Settings to show (default: all)").pipe(Argument.variadic()),
-    config,
-    settings: settingFlags
-  },
+  flags: configFlags,
   run: async (flags) => (await import("./config.ts")).run(flags)
 }).pipe(listedIn("prepare", 2))
 

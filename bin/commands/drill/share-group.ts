@@ -165,10 +165,7 @@ interface Worker {
 type Fetched = ResponseOf<typeof ShareFetch>["responses"][number]["partitions"][number]
 type Failure = ClusterError | ClientError
 
-interface Session {
-  readonly leader: Address
-  readonly topicId: Uuid
-}
+type Session = { readonly leader: Address; readonly topicId: Uuid }
 
 /** These epochs start and end both a membership and a share session. */
 const [FIRST_EPOCH, LAST_EPOCH] = [0, -1]

@@ -67,13 +67,9 @@ const prove = Effect.fnUntraced(function* (
   const { state } = (yield* openLog(store)).tail
   const timeline = archive?.timeline.number
   if (archive === undefined || timeline !== state.archive.timeline || archive.base.seq > state.seq) {
-    const what =
-      archive === undefined
-        ? "no archive"
-        : `an archive of another history, timeline ${timeline} from row ${archive.base.seq}`
-    return yield* failed(
-      `the buckets have ${what}: \`meridian status\` shows whether agents are writing one for this database`
-    )
+    const what = archive && `an archive of another history, timeline ${timeline} from row ${archive.base.seq}`
+    const fix = "`meridian status` shows whether agents are writing one for this database"
+    return yield* failed(`the buckets have ${what ?? "no archive"}: ${fix}`)
   }
   const view = yield* openView(archive, { scratch: yield* MemoryMetadata.make, pageRuns, untilSeq: state.seq })
   const untilMs = (yield* monotonicMs) + archiveLimits.deletionWaitMs

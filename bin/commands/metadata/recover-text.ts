@@ -24,9 +24,8 @@ export const describeLoss = Effect.fnUntraced(function* (
   { store, tail: { state }, declared, buckets, followsArchive }: OpenedLog,
   freeDelayMs: number
 ): Effect.fn.Return<string, MetadataError> {
-  const inspections = yield* Effect.forEach(buckets, (bucket) => inspectBucket(bucket.store), {
-    concurrency: "unbounded"
-  })
+  const inspecting = buckets.map((bucket) => inspectBucket(bucket.store))
+  const inspections = yield* Effect.all(inspecting, { concurrency: "unbounded" })
   const emptied = buckets.flatMap(({ name }, index) => {
     const inspection = inspections[index]!
     const atMs = inspection.kind === "marked" ? inspection.emptySinceMs : 0

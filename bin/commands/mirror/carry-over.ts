@@ -6,16 +6,14 @@ import { type LatePartitions } from "#replication/mirror/carry-over/late-ranges.
 import { programLimits } from "../../limits.ts"
 import { type CommandFailed } from "../../process/command-failed.ts"
 import { dryRunNote, type Lines, linesText, listed, print, report } from "../shared/output.ts"
+import { placeText } from "../shared/partitions.ts"
 import { patternsOf, type Selection, type Send, type TopicFlags, withCluster } from "./mirror.ts"
 
-export interface CarryOverFlags extends Selection {
-  readonly dryRun: boolean
-}
+type CarryOverFlags = Selection & { readonly dryRun: boolean }
 
 type Late = LatePartitions["partitions"][number]
-type Place = Pick<Late, "topic" | "partition">
 /** `isBlocked` means that an open transaction has blocked the partition for too long. */
-type CarriedPartition = Place & CarriedCounts & { readonly isBlocked: boolean }
+type CarriedPartition = Pick<Late, "topic" | "partition"> & CarriedCounts & { readonly isBlocked: boolean }
 
 export const carryOver = (flags: TopicFlags & CarryOverFlags) =>
   withCluster(flags, (send) => carryOverTopics(send, flags))
@@ -36,10 +34,8 @@ export const carryOverTopics = Effect.fnUntraced(function* (send: Send, flags: C
       problems.push(...found.partitions.map((late) => `${placeText(late)}: ${STILL_WRITTEN}`))
       break
     }
-    const concurrency = programLimits.mirrorCarryPartitionsAtOnce
-    const ofPass = yield* Effect.forEach(found.partitions, (late) => carryPartition(send, late, flags), {
-      concurrency
-    })
+    const carry = (late: Late) => carryPartition(send, late, flags)
+    const ofPass = yield* Effect.forEach(found.partitions, carry, { concurrency: PARTITIONS_AT_ONCE })
     carried.push(...ofPass)
     problems.push(...ofPass.flatMap((each) => (each.isBlocked && !dryRun ? `${placeText(each)}: ${STILL_OPEN}` : [])))
     if (dryRun || problems.length > 0) break
@@ -50,10 +46,9 @@ export const carryOverTopics = Effect.fnUntraced(function* (send: Send, flags: C
   return yield* report({ carried, warnings, problems, isDryRun: dryRun }, () => dryRunNote(dryRun), problem)
 })
 
+const { mirrorCarryPartitionsAtOnce: PARTITIONS_AT_ONCE } = programLimits
 const STILL_WRITTEN = "the source is still being written: move its producers here, and run the command again"
 const STILL_OPEN = "a transaction is open at the source: run the command again when it has ended"
-
-const placeText = ({ topic, partition }: Place): string => `${topic}/${partition}`
 
 const carryPartition = Effect.fnUntraced(function* (
   send: Send,

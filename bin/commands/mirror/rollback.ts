@@ -7,9 +7,7 @@ import { dryRunNote, linesText, listed, progressPrinter, report } from "../share
 import { patternsOf, type Selection, type Send, type TopicFlags, withCluster } from "./mirror.ts"
 import { type Detail, refusalText, shortened } from "./text.ts"
 
-export interface RollbackFlags extends Selection, Detail {
-  readonly dryRun: boolean
-}
+type RollbackFlags = Selection & Detail & { readonly dryRun: boolean }
 
 export const rollback = (flags: TopicFlags & RollbackFlags) => withCluster(flags, (send) => rollBackTopics(send, flags))
 

@@ -14,7 +14,7 @@ export interface StatusDetail {
 }
 
 export const mirrorStatusText = (status: MirrorStatus, detail: StatusDetail): string => {
-  const { topics, promoted, acls } = status
+  const { topics, promoted, acls, fedGroups } = status
   const rows = topics.flatMap((topic) => topicRows(topic, detail))
   const partitions = topics.reduce((sum, topic) => sum + topic.partitions.length, 0)
   if (topics.length > 1) rows.push(["(all)", String(partitions), ...progressCells(status), ""])
@@ -23,9 +23,7 @@ export const mirrorStatusText = (status: MirrorStatus, detail: StatusDetail): st
     rows.length === 0 ? [] : textTable(COLUMNS, rows),
     feedLines(status, detail),
     status.isPaused || topics.length + status.groups.length === 0 ? [] : groupLines("group", status, detail),
-    status.fedGroups === undefined
-      ? []
-      : groupLines("group, fed back", { ...status, groups: status.fedGroups }, detail),
+    fedGroups === undefined ? [] : groupLines("group, fed back", { ...status, groups: fedGroups }, detail),
     acls === undefined ? [] : [`ACLs: ${acls} from the source`],
     schemaLines(status.schemas),
     status.differences?.length ? differenceLines(status.differences, { verbose: false }) : [],
@@ -97,8 +95,7 @@ const groupLines = (heading: string, { groups, atMs }: MirrorStatus, detail: Sta
 }
 
 const expiredLines = ({ missed: { ranges, others } }: MirrorStatus): Lines => {
-  const expired = ranges
-    .filter(({ kind }) => kind === "expired")
-    .reduce((sum, { fromOffset, nextOffset }) => sum + nextOffset - fromOffset, others.expired)
+  const known = ranges.filter(({ kind }) => kind === "expired")
+  const expired = known.reduce((sum, { fromOffset, nextOffset }) => sum + nextOffset - fromOffset, others.expired)
   return expired === 0 ? [] : [`${plural(expired, "record")} not copied: already older than the topic's retention`]
 }

@@ -8,7 +8,7 @@ import { execFileSync } from "node:child_process"
 import { linkSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs"
 import { Effect, Schema, type Scope } from "effect"
 import { programLimits } from "../../limits.ts"
-import { type CommandFailed, invalid } from "../../process/command-failed.ts"
+import { CommandFailed, invalid } from "../../process/command-failed.ts"
 import { explainFileError, readJsonFile } from "../../process/files.ts"
 import { isAlive } from "#backends/is-alive.ts"
 
@@ -21,25 +21,19 @@ const Owner = Schema.Struct({
 })
 type Owner = typeof Owner.Type
 
-interface DirectoryLock {
-  /** Whether the previous owner died without releasing the lock. */
-  readonly wasStale: boolean
-}
+/** `wasStale` is true if the previous owner died without releasing the lock. */
+type DirectoryLock = { readonly wasStale: boolean }
 
 /** Holds the lock until the scope closes. */
-export const acquire = (path: string): Effect.Effect<DirectoryLock, CommandFailed, Scope.Scope> =>
-  Effect.acquireRelease(
-    Effect.try({
-      try: () => take(path),
-      catch: (error) =>
-        error instanceof LockedByOther
-          ? invalid(error.message)
-          : invalid(`cannot write ${path}: ${explainFileError(error)}; choose another directory with --dir`)
-    }),
-    () => Effect.sync(() => release(path))
+export const acquire = (path: string): Effect.Effect<DirectoryLock, CommandFailed, Scope.Scope> => {
+  const explain = (error: unknown): CommandFailed =>
+    error instanceof CommandFailed
+      ? error
+      : invalid(`cannot write ${path}: ${explainFileError(error)}; choose another directory with --dir`)
+  return Effect.acquireRelease(Effect.try({ try: () => take(path), catch: explain }), () =>
+    Effect.sync(() => release(path))
   )
-
-class LockedByOther extends Error {}
+}
 
 const take = (path: string): DirectoryLock => {
   const own = `${path}.${process.pid}`
@@ -51,14 +45,14 @@ const take = (path: string): DirectoryLock => {
       if (linked(own, path)) return { wasStale }
       const owner = readJsonFile(path, Owner)
       if (owner !== undefined && isRunning(owner)) {
-        throw new LockedByOther(
+        throw invalid(
           `a playground (pid ${owner.pid}) is already running in this directory; stop it or choose another with --dir`
         )
       }
       wasStale = true
       removeStale(path)
     }
-    throw new LockedByOther(`another playground has just started in this directory; choose another with --dir`)
+    throw invalid(`another playground has just started in this directory; choose another with --dir`)
   } finally {
     rmSync(own, { force: true })
   }

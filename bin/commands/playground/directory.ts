@@ -94,13 +94,12 @@ export const makeMissing = Effect.fnUntraced(function* (
 export const restrictDatabase = ({ file, topology: { metadata } }: PlaygroundTopology): Effect.Effect<void> => {
   // A database in another directory may be shared with other users on purpose.
   if (metadata.kind !== "sqlite" || !metadata.file.startsWith(resolve(dirname(file)) + sep)) return Effect.void
-  return Effect.try({
-    try: () => {
-      for (const suffix of ["", "-wal", "-shm"])
-        if (existsSync(metadata.file + suffix)) chmodSync(metadata.file + suffix, 0o600)
-    },
-    catch: (error) => explainFileError(error)
-  }).pipe(Effect.catch((why) => logEvent("playground.database_unprotected", { file: metadata.file, why })))
+  const restrict = (): void => {
+    const files = ["", "-wal", "-shm"].map((suffix) => metadata.file + suffix)
+    for (const each of files.filter(existsSync)) chmodSync(each, 0o600)
+  }
+  const warn = (why: string) => logEvent("playground.database_unprotected", { file: metadata.file, why })
+  return Effect.catch(Effect.try({ try: restrict, catch: explainFileError }), warn)
 }
 
 const making = (path: string, make: () => void): Effect.Effect<void, CommandFailed> =>

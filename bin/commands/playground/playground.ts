@@ -104,12 +104,9 @@ export const run = Effect.fnUntraced(function* (flags: PlaygroundFlags) {
  */
 const awaitFreePorts = Effect.fnUntraced(function* (agents: ReadonlyArray<AgentPlan>, listen: string, waitMs: number) {
   const deadlineMs = (yield* monotonicMs) + waitMs
+  const flagOf = (protocol: string) => (protocol === "PLAINTEXT" ? "--port-base" : `--listener ${protocol}=PORT`)
   const ports = agents.flatMap(({ listeners, peerPort, httpPort }) => [
-    ...listeners.map(({ port, protocol }) => ({
-      host: listen,
-      port,
-      flag: protocol === "PLAINTEXT" ? "--port-base" : `--listener ${protocol}=PORT`
-    })),
+    ...listeners.map(({ port, protocol }) => ({ host: listen, port, flag: flagOf(protocol) })),
     { host: LOOPBACK, port: peerPort, flag: "--port-base" },
     { host: listen, port: httpPort, flag: "--http-port-base" }
   ])

@@ -16,16 +16,15 @@ import { type Send } from "#core/server/cluster-commands.ts"
 import { StatusCommand } from "#reports/status/status-request.ts"
 import { programLimits } from "../../limits.ts"
 import { type CommandFailed, failed } from "../../process/command-failed.ts"
-import { type ClusterFlags, connectCommand } from "../shared/cluster-client.ts"
-import { print, progressPrinter, quietly, report } from "../shared/output.ts"
+import { type ClusterFlags, connectCommand, clusterCommand } from "../shared/cluster-client.ts"
+import { print, progressPrinter, report } from "../shared/output.ts"
 
 interface RegionFlags extends ClusterFlags {
   readonly action: RegionAction
   readonly region: string
 }
 
-export const run = Effect.fnUntraced(function* ({ action, region, ...flags }: RegionFlags) {
-  const send = yield* connectCommand(flags, RegionCommand)
+export const run = clusterCommand(RegionCommand, function* (send, { action, region, ...flags }: RegionFlags) {
   const response = yield* send(action, { region })
   const hasClients = response.isBucketsOnly !== true
   yield* print(`${(hasClients ? doneText : bucketsDoneText)(action, region)}\n`)
@@ -35,7 +34,7 @@ export const run = Effect.fnUntraced(function* ({ action, region, ...flags }: Re
   if (hasClients && response.pinnedTopics === undefined) yield* follow(flags, action, region)
   if (action === "evacuate") yield* followCopies(send, region)
   return yield* report({ region, drained: response.drained, isEvacuated: action === "evacuate" }, () => "")
-}, quietly)
+})
 
 const doneText = (action: RegionAction, region: string): string => {
   if (action === "restore")
@@ -124,8 +123,8 @@ export const followCopies = Effect.fnUntraced(function* (
       if (rest === undefined) return yield* failed(`${region} was restored in the meantime, so it is not evacuated`)
       yield* showProgress(rest.length === 0 ? evacuatedText(region) : restText(rest))
       if (rest.length === 0) return
-    } else if (response.failure.exitCode === 2) return yield* response.failure
-    else if (++failures >= programLimits.regionFailuresMax) return yield* response.failure
+    } else if (response.failure.exitCode === 2 || ++failures >= programLimits.regionFailuresMax)
+      return yield* response.failure
     yield* Effect.sleep(programLimits.regionCheckMs)
   }
 })

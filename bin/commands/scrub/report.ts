@@ -36,17 +36,9 @@ export class ScrubFindings {
 
   /** Returns at most programLimits.scrubFindingsLogged findings, divided evenly among the buckets. */
   named(): ReadonlyArray<ScrubFinding> {
-    const lists = [...this.#kept.values()]
-    const taken = lists.map(() => 0)
-    let left = Math.min(programLimits.scrubFindingsLogged, lists.flat().length)
-    while (left > 0) {
-      for (const [number, kept] of lists.entries()) {
-        if (left === 0 || taken[number] === kept.length) continue
-        taken[number]!++
-        left--
-      }
-    }
-    return lists.flatMap((kept, number) => kept.slice(0, taken[number]))
+    const all = [...this.#kept.values()].flatMap((kept) => kept.map((found, rank) => ({ found, rank })))
+    const earliest = all.toSorted((left, right) => left.rank - right.rank).slice(0, programLimits.scrubFindingsLogged)
+    return all.filter((each) => earliest.includes(each)).map(({ found }) => found)
   }
 
   get unnamed(): number {
@@ -147,6 +139,7 @@ const summaryOf = ({ sets }: ScrubReport): string => {
 export const jsonOf = (scrubbed: Scrubbed) => {
   const { report, findings, flags } = scrubbed
   const { unresolved, repaired } = findings
+  const leftOutOf = (each: BucketReport): string | null => skipReasonOf(scrubbed.buckets, each) ?? null
   return {
     dryRun: flags.dryRun,
     deep: flags.deep,
@@ -156,11 +149,7 @@ export const jsonOf = (scrubbed: Scrubbed) => {
       copies: set.buckets.length,
       segments,
       whole,
-      buckets: buckets.map((each) => ({
-        bucket: each.bucket,
-        ...each.counters,
-        leftOut: skipReasonOf(scrubbed.buckets, each) ?? null
-      }))
+      buckets: buckets.map((each) => ({ bucket: each.bucket, ...each.counters, leftOut: leftOutOf(each) }))
     })),
     foreign: report.foreign,
     findings: [...unresolved.named(), ...repaired.named()],

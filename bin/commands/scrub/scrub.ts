@@ -8,10 +8,10 @@
  */
 import { Effect } from "effect"
 import { withActiveBuckets } from "#regions/active-bucket-sets.ts"
-import { type Topology, type TopologyBucketSet } from "#regions/topology/topology.ts"
+import { type Topology } from "#regions/topology/topology.ts"
 import { failureOf } from "#replication/copies/scrub/full-scrub.ts"
 import { isLocalSet } from "#core/model/topic-placement.ts"
-import { type CommandFailed, invalid } from "../../process/command-failed.ts"
+import { invalid } from "../../process/command-failed.ts"
 import { readTopology } from "../../process/topology-file.ts"
 import { openToRead } from "../metadata/metadata.ts"
 import { openAll } from "../shared/offline-buckets.ts"
@@ -34,10 +34,7 @@ export const run = Effect.fnUntraced(function* (flags: ScrubFlags) {
   return yield* report(jsonOf(scrubbed), () => reportOf(scrubbed), failureOf(scrubbed.report, buckets))
 }, quietly)
 
-const setsOf = (
-  { bucketSets }: Topology,
-  name: string | undefined
-): Effect.Effect<ReadonlyArray<TopologyBucketSet>, CommandFailed> => {
+const setsOf = ({ bucketSets }: Topology, name: string | undefined) => {
   if (name === undefined) return Effect.succeed([...bucketSets.values()])
   const set = bucketSets.get(name)
   if (set !== undefined) return Effect.succeed([set])

@@ -36,17 +36,12 @@ export const archiveOwnChange = Effect.fnUntraced(function* (topology: Topology)
   const { store, tail } = yield* FollowedLog
   if (timelineIn(tail.state) === undefined) return
   const attempt = Effect.gen(function* () {
-    return (yield* store.agents).length > 0
-      ? yield* awaitSequencer
-      : yield* Effect.scoped(Effect.flatMap(openAccess(topology), closeIfLast))
+    if ((yield* store.agents).length === 0)
+      return yield* Effect.scoped(Effect.flatMap(openAccess(topology), closeIfLast))
+    const progress = new ArchiveProgress({ store, state: tail.state, clock: yield* Clock.Clock })
+    return yield* Effect.timeout(progress.forEntries, archiveLimits.changeWaitMs)
   })
   if (!(yield* Effect.orElseSucceed(attempt, () => false))) yield* print(NOT_ARCHIVED)
-})
-
-const awaitSequencer = Effect.gen(function* () {
-  const { store, tail } = yield* FollowedLog
-  const progress = new ArchiveProgress({ store, state: tail.state, clock: yield* Clock.Clock })
-  return yield* Effect.timeout(progress.forEntries, archiveLimits.changeWaitMs)
 })
 
 const openAccess = Effect.fnUntraced(function* (topology: Topology) {

@@ -13,11 +13,6 @@ import { type CommandFailed, explainMetadata, failed } from "../../process/comma
 export const SHARD = 0
 
 export interface OfflineLog {
-  /**
-   * A description of the hole in the log: missing rows that are followed by later rows. Undefined if the log has no
-   * hole.
-   */
-  readonly hole: string | undefined
   readonly tail: LogTail
   readonly clusterId: string
   readonly source: ScrubSource
@@ -53,9 +48,10 @@ export const openLog = Effect.fnUntraced(function* (
     ),
     nowMs: () => logClock.nowMs()
   }
-  return { tail, clusterId, source, hole }
+  return { tail, clusterId, source }
 })
 
+/** Reads the newer rows. Returns a description of the hole in the log, if missing rows are followed by later rows. */
 export const readOn = Effect.fnUntraced(function* (
   tail: LogTail
 ): Effect.fn.Return<string | undefined, MetadataError | CommitLogError> {

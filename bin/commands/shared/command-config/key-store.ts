@@ -46,10 +46,8 @@ const openPem = (text: string): KeyStore => {
       // A PEM block that was written directly in a property has lost its line breaks, so it is encoded again. A block
       // with PEM headers comes from a file, and is left unchanged.
       .map(([whole, label, body]) => (body!.includes(":") ? whole : pem(label!, Buffer.from(body!, "base64"))))
-  return {
-    certificates: blocks("CERTIFICATE").map((block) => new X509Certificate(block)),
-    keys: () => blocks("PRIVATE KEY")
-  }
+  const certificates = blocks("CERTIFICATE").map((block) => new X509Certificate(block))
+  return { certificates, keys: () => blocks("PRIVATE KEY") }
 }
 
 const openJks = (bytes: Buffer, password: string): KeyStore => {

@@ -65,15 +65,11 @@ const missingBeside = ({ name }: Property, missing: string): PropertyProblem =>
   new PropertyProblem(`${missing}: is missing: set it too, or remove ${name}`)
 
 const keyOf = (properties: ClientProperties, { name }: Property, store: KeyStore): KeyObject => {
-  let keys: ReadonlyArray<KeyObject>
-  try {
-    keys = properties.withPassword(["ssl.key.password", "ssl.keystore.password"], (passphrase) =>
-      store.keys(passphrase).map((key) => createPrivateKey({ key, passphrase }))
-    )
-  } catch (error) {
-    if (error instanceof PropertyProblem) throw error
-    throw new PropertyProblem(`${name}: its key cannot be read: set ssl.key.password to the key's password`)
-  }
+  const readKeys = (passphrase: string) => store.keys(passphrase).map((key) => createPrivateKey({ key, passphrase }))
+  const keys = explained(
+    () => properties.withPassword(["ssl.key.password", "ssl.keystore.password"], readKeys),
+    () => `${name}: its key cannot be read: set ssl.key.password to the key's password`
+  )
   if (keys.length === 1) return keys[0]!
   throw new PropertyProblem(`${name}: has ${keys.length} private keys: give a store with one`)
 }
@@ -92,30 +88,32 @@ const open = (properties: ClientProperties, source: Property, passwordName: stri
   const { name, value } = source
   const isFile = name.endsWith(".location")
   const bytes = isFile ? read(source) : Buffer.from(value)
-  try {
-    return properties.withPassword([passwordName], (password) => openKeyStore(bytes, password))
-  } catch (error) {
-    if (error instanceof PropertyProblem) throw error
-    throw new PropertyProblem(
-      isFile
-        ? `${name}: ${value} cannot be opened as PEM, PKCS12 or JKS: check ${passwordName}, or convert it: ` +
-            `keytool -importkeystore -srckeystore ${value} -destkeystore store.p12 && openssl pkcs12 -in store.p12 -nodes -out store.pem`
-        : `${name}: must be PEM text, from -----BEGIN to -----END, with a backslash at the end of each line but the last`
-    )
-  }
+  const problem = isFile
+    ? `${name}: ${value} cannot be opened as PEM, PKCS12 or JKS: check ${passwordName}, or convert it: ` +
+      `keytool -importkeystore -srckeystore ${value} -destkeystore store.p12 && openssl pkcs12 -in store.p12 -nodes -out store.pem`
+    : `${name}: must be PEM text, from -----BEGIN to -----END, with a backslash at the end of each line but the last`
+  const openStore = () => properties.withPassword([passwordName], (password) => openKeyStore(bytes, password))
+  return explained(openStore, () => problem)
 }
 
 const read = ({ name, value: path }: Property): Buffer => {
   if (path.includes("-----BEGIN")) throw new PropertyProblem(`${name}: must be the path of a file, not its text`)
-  try {
+  const readFiles = (): Buffer => {
     const files = name.endsWith(".ca.location") && statSync(path).isDirectory() ? authorityFiles(name, path) : [path]
     const bytes = files.reduce((sum, file) => sum + statSync(file).size, 0)
     if (bytes <= STORE_BYTES_MAX) return Buffer.concat(files.map((file) => readFileSync(file)))
-  } catch (error) {
-    if (error instanceof PropertyProblem) throw error
-    throw new PropertyProblem(`${name}: cannot read ${path}: ${explainFileError(error)}`)
+    throw new PropertyProblem(`${name}: ${path} has more than ${STORE_BYTES_MAX} bytes: give a store of certificates`)
   }
-  throw new PropertyProblem(`${name}: ${path} has more than ${STORE_BYTES_MAX} bytes: give a store of certificates`)
+  return explained(readFiles, (error) => `${name}: cannot read ${path}: ${explainFileError(error)}`)
+}
+
+/** Replaces an error of a library with a message that names the property. */
+const explained = <A>(work: () => A, explain: (error: unknown) => string): A => {
+  try {
+    return work()
+  } catch (error) {
+    throw error instanceof PropertyProblem ? error : new PropertyProblem(explain(error))
+  }
 }
 
 /** As in librdkafka, a directory provides only the certificates with hashed names. Its other files are not trusted. */
