@@ -117,66 +117,47 @@ export const isMirrorDocument = (parsed: MirrorDocument | ReadonlyArray<Problem>
 const problemsOf = (document: MirrorDocument): ReadonlyArray<Problem> => {
   const { name, source, topics, groups, limits: bounds } = document
   const problems: Array<Problem> = []
-  if (!isName(name))
-    problems.push({ path: "name", message: `${JSON.stringify(name)} cannot be a name: write ${nameRule}` })
-  for (const address of addressTexts(source.bootstrap)) {
-    if (parseAddress(address) !== undefined) continue
-    problems.push({
-      path: "source.bootstrap",
-      message: `${JSON.stringify(address)} is not an address: write HOST:PORT`
-    })
+  const add = (path: string, message: string): void => void problems.push({ path, message })
+  if (!isName(name)) add("name", `${JSON.stringify(name)} cannot be a name: write ${nameRule}`)
+  const addresses = addressTexts(source.bootstrap)
+  for (const address of addresses.filter((each) => parseAddress(each) === undefined))
+    add("source.bootstrap", `${JSON.stringify(address)} is not an address: write HOST:PORT`)
+  if (addresses.length === 0) add("source.bootstrap", "is empty: write HOST:PORT")
+  for (const [from, to] of Object.entries(topics.rename ?? {})) {
+    const problem = renameProblem(from, to)
+    if (problem !== undefined) add(`topics.rename.${from}`, problem)
   }
-  if (source.bootstrap.length === 0 && typeof source.bootstrap !== "string") {
-    problems.push({ path: "source.bootstrap", message: "is empty: write HOST:PORT" })
+  for (const [field, patterns] of Object.entries(document.followSettings ?? {})) {
+    for (const { pattern, hint } of unmatchedPatterns(patterns, [...topicConfigByName.keys()]))
+      add(`followSettings.${field}`, `${JSON.stringify(pattern)} matches no topic setting: ${hint}`)
   }
-  problems.push(...renameProblems(topics.rename ?? {}), ...followProblems(document))
-  if ((topics.include ?? []).length === 0) {
-    problems.push({ path: "topics.include", message: 'is empty: write patterns, or ["*"] for all topics' })
-  }
+  if ((topics.include ?? []).length === 0) add("topics.include", 'is empty: write patterns, or ["*"] for all topics')
   for (const [path, selection] of Object.entries({ topics, groups })) {
-    for (const [index, pattern] of (selection?.include ?? []).entries()) {
-      if (pattern === "") problems.push({ path: `${path}.include[${index}]`, message: "is empty: leave it out" })
-    }
+    for (const [index, pattern] of (selection?.include ?? []).entries())
+      if (pattern === "") add(`${path}.include[${index}]`, "is empty: leave it out")
   }
   for (const [setting, value] of pinnedSettings(document)) {
     const problem = validateTopicConfig(setting, value)
-    if (problem !== undefined) problems.push({ path: `settings.${setting}`, message: problem })
+    if (problem !== undefined) add(`settings.${setting}`, problem)
   }
   if (document.schemas !== undefined) problems.push(...sectionProblems(document.schemas))
   for (const [index, accepted] of (document.accept ?? []).entries()) {
     const message = "is not the name of a difference: copy it from `meridian mirror plan`, without wildcards"
-    if (!isDifferenceName(accepted)) problems.push({ path: `accept[${index}]`, message })
+    if (!isDifferenceName(accepted)) add(`accept[${index}]`, message)
   }
   const { mirrorBytesPerSecondMin } = mirrorLimits
   const rate = bounds?.bytesPerSecond ?? mirrorBytesPerSecondMin
-  if (!Number.isSafeInteger(rate) || rate < mirrorBytesPerSecondMin) {
-    problems.push({
-      path: "limits.bytesPerSecond",
-      message: `must be an integer of at least ${mirrorBytesPerSecondMin}`
-    })
-  }
+  if (!Number.isSafeInteger(rate) || rate < mirrorBytesPerSecondMin)
+    add("limits.bytesPerSecond", `must be an integer of at least ${mirrorBytesPerSecondMin}`)
   return source.security === undefined ? problems : [...problems, ...securityProblems(source.security)]
 }
 
-const renameProblems = (rules: Readonly<Record<string, string>>): ReadonlyArray<Problem> =>
-  Object.entries(rules).flatMap(([from, to]) => {
-    const [parts, newParts] = [from.split("*").length, to.split("*").length]
-    const isPlain = parts === newParts && parts <= 2 && !from.includes("?")
-    const message = isPlain
-      ? topicNameProblem(to.replace("*", "name"))
-      : 'needs two names, or one * on each side, such as "*": "old.*"'
-    return message === undefined ? [] : [{ path: `topics.rename.${from}`, message }]
-  })
-
-const followProblems = ({ followSettings = {} }: MirrorDocument): ReadonlyArray<Problem> =>
-  Object.entries(followSettings).flatMap(([field, patterns]) =>
-    unmatchedPatterns(patterns, [...topicConfigByName.keys()]).map(({ pattern, hint }) => {
-      return {
-        path: `followSettings.${field}`,
-        message: `${JSON.stringify(pattern)} matches no topic setting: ${hint}`
-      }
-    })
-  )
+const renameProblem = (from: string, to: string): string | undefined => {
+  const [parts, newParts] = [from.split("*").length, to.split("*").length]
+  return parts === newParts && parts <= 2 && !from.includes("?")
+    ? topicNameProblem(to.replace("*", "name"))
+    : 'needs two names, or one * on each side, such as "*": "old.*"'
+}
 
 export const pinnedSettings = ({ settings = {} }: Pick<MirrorDocument, "settings">): ReadonlyArray<[string, string]> =>
   Object.entries(settings).map(([name, value]) => [name, String(value)])

@@ -61,13 +61,11 @@ const SECRETS = ["password", "token", "clientSecret", "key", "passphrase"] as co
 const TLS = ["ca", "certificate", "key", "passphrase", "serverName", "verify"] as const satisfies ReadonlyArray<Field>
 
 const USER = ["username", "password"] as const
-/** The fields of each mechanism. One of the sets in `needs` is required, and the fields in `may` are optional. */
-const MECHANISMS: Readonly<
-  Record<
-    NonNullable<MirrorSecurity["mechanism"]>,
-    { needs: ReadonlyArray<ReadonlyArray<Field>>; may?: ReadonlyArray<Field> }
-  >
-> = {
+
+/** One of the sets in `needs` is required, and the fields in `may` are optional. */
+type MechanismFields = { needs: ReadonlyArray<ReadonlyArray<Field>>; may?: ReadonlyArray<Field> }
+
+const MECHANISMS: Readonly<Record<NonNullable<MirrorSecurity["mechanism"]>, MechanismFields>> = {
   PLAIN: { needs: [USER] },
   "SCRAM-SHA-256": { needs: [USER] },
   "SCRAM-SHA-512": { needs: [USER] },
@@ -99,11 +97,13 @@ export const valueProblems = (values: Partial<MirrorSecurity>, path: string): Re
 export const securityProblems = (security: MirrorSecurity): ReadonlyArray<Problem> => {
   const { protocol, mechanism } = security
   const given = (field: Field): boolean => security[field] !== undefined
-  const problems: Array<Problem> = []
-  const add = (field: Field, message: string): void => {
-    problems.push({ path: `source.security.${field}`, message })
+  const problems = [...valueProblems(security, "source.security")]
+  const add = (field: string, message: string): void =>
+    void problems.push({ path: `source.security.${field}`, message })
+  for (const [name, value] of Object.entries(security.extensions ?? {})) {
+    const problem = extensionProblem(name, value)
+    if (problem !== undefined) add(`extensions.${name}`, problem)
   }
-  problems.push(...valueProblems(security, "source.security"), ...extensionProblems(security.extensions ?? {}))
   const isSasl = protocol.startsWith("SASL")
   if (isSasl && mechanism === undefined) add("mechanism", "is missing: add `mechanism: SCRAM-SHA-512`")
   if (!isSasl && mechanism !== undefined) {
@@ -127,12 +127,6 @@ export const securityProblems = (security: MirrorSecurity): ReadonlyArray<Proble
   }
   return problems
 }
-
-const extensionProblems = (extensions: Readonly<Record<string, string>>): ReadonlyArray<Problem> =>
-  Object.entries(extensions).flatMap(([name, value]) => {
-    const message = extensionProblem(name, value)
-    return message === undefined ? [] : [{ path: `source.security.extensions.${name}`, message }]
-  })
 
 /** Checks an extension against the grammar of RFC 7628, section 3.1, but also rejects line breaks and tabs. */
 const extensionProblem = (name: string, value: string): string | undefined => {
