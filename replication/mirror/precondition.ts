@@ -9,6 +9,7 @@ import { type Outcome } from "#core/protocol/error-codes.ts"
 import { type MirrorDocument } from "./document/mirror-document.ts"
 import { isSealed } from "./mirrored-topic.ts"
 import { mirrorIn, mirrorResource, pauseIn } from "./mirrors-in-log.ts"
+import { MirrorError, requireDone } from "./mirror-error.ts"
 import { type ConfigResource } from "#core/log/format/resource.ts"
 
 /** Works like `changeConfigs`, but succeeds without a change if the precondition does not hold. */
@@ -32,6 +33,14 @@ export const changeConfigsWhile = (
     (before, after) =>
       announce === undefined || precondition(log.state) === undefined ? Effect.void : announce(before, after)
   )
+
+/** Works like `changeConfigs`, but fails if the log refuses the change. */
+export const storeConfigs = (...args: Parameters<typeof changeConfigs>): Effect.Effect<void, MirrorError> =>
+  Effect.flatMap(changeConfigs(...args), requireDone)
+
+/** Works like `changeConfigsWhile`, but fails if the log refuses the change. */
+export const storeConfigsWhile = (...args: Parameters<typeof changeConfigsWhile>): Effect.Effect<void, MirrorError> =>
+  Effect.flatMap(changeConfigsWhile(...args), requireDone)
 
 export const allOf =
   (...preconditions: ReadonlyArray<Precondition>): Precondition =>

@@ -15,10 +15,11 @@ import { type ConfigResource } from "#core/log/format/resource.ts"
 import { type Precondition } from "#core/log/submit-while.ts"
 import { type PartitionState } from "#core/log/state/log-state.ts"
 import { areSameConfigs, sortedConfigs } from "#core/log/state/resource-configs.ts"
-import { MirrorError, requireDone } from "../mirror-error.ts"
+import { type ListedGroup } from "#core/client/admin/groups.ts"
+import { MirrorError } from "../mirror-error.ts"
 import { type OpenMirror } from "../mirror-services.ts"
 import { isShareNoteResource, notesOf, shareNoteResource } from "../mirrors-in-log.ts"
-import { allOf, changeConfigsWhile, isRunning } from "../precondition.ts"
+import { allOf, changeConfigsWhile, isRunning, storeConfigsWhile } from "../precondition.ts"
 import { type NotedOffsets } from "./offset-rules.ts"
 
 type Configs = ReadonlyMap<string, string>
@@ -90,7 +91,7 @@ export class GroupNote {
     const configs = new Map(this.#others)
     for (const [key, texts] of this.#topics) configs.set(key, texts.join(","))
     if (areSame(configs, this.#stored)) return
-    yield* requireDone(yield* changeConfigsWhile(this.#mirror.log, this.isCurrent, this.#resource, () => configs))
+    yield* storeConfigsWhile(this.#mirror.log, this.isCurrent, this.#resource, () => configs)
     this.#stored = configs
     yield* this.check()
   })
@@ -99,12 +100,12 @@ export class GroupNote {
 /** Deletes the notes of the groups that neither cluster has. The next call repeats a deletion that has failed. */
 export const deleteObsoleteNotes = (
   { log, document }: OpenMirror,
-  sourceIds: ReadonlyArray<string>
+  listed: ReadonlyArray<ListedGroup>
 ): Effect.Effect<void> => {
   const notes = notesOf(log.state, document.name).filter(isShareNoteResource)
   if (notes.length === 0) return Effect.void
-  const groupIds = [...sourceIds, ...log.state.shares.groups().map(({ groupId }) => groupId)]
-  const needed = new Set(groupIds.map((groupId) => resourceOf(document.name, groupId).name))
+  const groups = [...listed, ...log.state.shares.groups()]
+  const needed = new Set(groups.map(({ groupId }) => resourceOf(document.name, groupId).name))
   return Effect.forEach(
     notes.filter(({ name }) => !needed.has(name)),
     (resource) => changeConfigsWhile(log, isRunning(document), resource, () => new Map()),

@@ -46,13 +46,6 @@ import { confirmSource } from "../source/source-identity.ts"
 import { surveyTopics, syncTopics, takenNamesOf } from "./topic-sync.ts"
 import { checkFeedPermissions } from "../source/write-permission.ts"
 
-export interface MirrorController {
-  /** Runs forever, unless it hits a defect. */
-  readonly run: Effect.Effect<unknown>
-  /** Returns undefined while another agent is the controller. */
-  readonly report: () => ControlReport | undefined
-}
-
 type Findings = Partial<
   Pick<ControlReport, "skipped" | "warnings" | "observed"> & { readonly problems: ReadonlyArray<string> }
 >
@@ -73,13 +66,18 @@ interface Controller extends OpenMirror {
 
 interface Task {
   readonly name: string
-  readonly everyMs: number | ((roundMs: number) => number)
+  /** The default is `mirrorSourceCheckMs`. */
+  readonly everyMs?: number | ((roundMs: number) => number)
   /** Selects the effects that start the next round at once. */
   readonly isUrgent?: (effect: LogEffect) => boolean
-  readonly round: (controller: Controller) => Effect.Effect<Findings, Failure>
+  readonly round: (controller: Controller) => Effect.Effect<Findings | void, Failure>
 }
 
-export const makeController = (mirror: OpenMirror, order: CommitOrder): MirrorController => {
+/** The controller's `run` never ends, unless it hits a defect. It has no report while another agent is the controller. */
+export const makeController = (
+  mirror: OpenMirror,
+  order: CommitOrder
+): { readonly run: Effect.Effect<unknown>; readonly report: () => ControlReport | undefined } => {
   const controller: Controller = {
     ...mirror,
     order,
@@ -90,29 +88,7 @@ export const makeController = (mirror: OpenMirror, order: CommitOrder): MirrorCo
     groupActivity: new GroupActivity(),
     lateWrites: []
   }
-  const { mirrorSourceCheckMs, mirrorLateCheckMs, mirrorGroupFeedMs } = mirrorLimits
-  const tasks: ReadonlyArray<Task> = [
-    { name: "following topics", everyMs: mirrorSourceCheckMs, isUrgent: reservesName, round: followTopics },
-    { name: "following groups", everyMs: mirrorSourceCheckMs, round: followGroups },
-    { name: "following ACLs", everyMs: mirrorSourceCheckMs, round: followAcls },
-    ...(mirror.document.quotas
-      ? [{ name: "following quotas", everyMs: mirrorSourceCheckMs, round: followQuotas }]
-      : []),
-    { name: "comparing the clusters", everyMs: mirrorSourceCheckMs, round: observingDifferences(mirror) },
-    { name: "checking access", everyMs: mirrorSourceCheckMs, round: pauseIfExposed },
-    { name: "finishing a promotion", everyMs: mirrorSourceCheckMs, round: finishPromotion },
-    { name: "watching promoted topics", everyMs: mirrorLateCheckMs, round: watchPromoted },
-    { name: "watching stale writes", everyMs: mirrorSourceCheckMs, round: watchStaleWrites },
-    { name: "watching abandoned records", everyMs: mirrorSourceCheckMs, round: watchAbandoned },
-    ...(mirror.document.schemas ? [makeSchemaTask(mirror, mirror.document.schemas)] : []),
-    ...(mirror.document.reverse === true
-      ? [
-          { name: "feeding committed offsets", everyMs: mirrorGroupFeedMs, round: feedCommittedOffsets },
-          { name: "storing offset maps", everyMs: mirrorGroupFeedMs, round: storeOffsetMaps },
-          { name: "checking the way back", everyMs: mirrorSourceCheckMs, round: checkWayBack }
-        ]
-      : [])
-  ]
+  const tasks = tasksOf(controller)
   return {
     run: Effect.acquireUseRelease(
       Effect.sync(() => mirror.log.onApplied(({ groupCommits }) => order.follow(mirror.log.state, groupCommits))),
@@ -140,6 +116,33 @@ export const makeController = (mirror: OpenMirror, order: CommitOrder): MirrorCo
   }
 }
 
+const tasksOf = (controller: Controller): ReadonlyArray<Task> => {
+  const { mirrorLateCheckMs, mirrorGroupFeedMs } = mirrorLimits
+  const { name, quotas, schemas, reverse } = controller.document
+  const observeDifferences = makeDifferenceObserver(controller)
+  const feedTasks: ReadonlyArray<Task> = [
+    { name: "feeding committed offsets", everyMs: mirrorGroupFeedMs, round: feedCommittedOffsets },
+    { name: "storing offset maps", everyMs: mirrorGroupFeedMs, round: () => pageOffsetMaps(controller, name) },
+    { name: "checking the way back", round: checkWayBack }
+  ]
+  return [
+    { name: "following topics", isUrgent: reservesName, round: followTopics },
+    { name: "following groups", round: followGroups },
+    { name: "following ACLs", round: () => Effect.map(syncAcls(controller), (skipped) => ({ skipped })) },
+    ...(quotas ? [{ name: "following quotas", round: syncQuotas }] : []),
+    { name: "comparing the clusters", round: () => asFindings(observeDifferences) },
+    { name: "checking access", round: pauseIfExposed },
+    { name: "finishing a promotion", round: finishPromotion },
+    { name: "watching promoted topics", everyMs: mirrorLateCheckMs, round: watchPromoted },
+    { name: "watching stale writes", round: clearStaleNotes },
+    { name: "watching abandoned records", round: () => asFindings(observeAbandoned(controller)) },
+    ...(schemas ? [makeSchemaTask(controller, schemas)] : []),
+    ...(reverse === true ? feedTasks : [])
+  ]
+}
+
+const asFindings = Effect.map((observed: Observed): Findings => ({ observed }))
+
 const withShortName = (each: GroupSync): GroupSync => ({ ...each, group: truncate(each.group) })
 
 /** A group that is not synced now keeps the time of its last sync. */
@@ -164,14 +167,14 @@ const repeat = Effect.fnUntraced(function* (controller: Controller, { name, ever
       return
     }
     const done = yield* Effect.result(round(controller))
-    if (done._tag === "Success") return void findings.set(name, done.success)
+    if (done._tag === "Success") return void findings.set(name, done.success ?? {})
     const message = failureText(done.failure)
     findings.set(name, { problems: [`${name} failed and will be retried: ${message}`] })
     return yield* Effect.fail({ message })
   })
   return yield* runUntilDefect({
     work,
-    pauseMs: everyMs,
+    pauseMs: everyMs ?? mirrorLimits.mirrorSourceCheckMs,
     wakeOn: urged?.await,
     failureEvent: "mirror.task_failed",
     recoveryEvent: "mirror.task_recovered",
@@ -200,27 +203,20 @@ const followGroups: Task["round"] = Effect.fnUntraced(function* (controller) {
     controller.fedShareGroups = []
     return {}
   }
-  const found = yield* Effect.result(
-    readSourceGroups(controller, new Set(topics.map((topic) => sourceTopicOf(state, topic)))).pipe(
-      Effect.tap((source) => reconcileHomes(controller, topics, source)),
-      Effect.flatMap((source) => undoDelayedCommits(controller, topics, source)),
-      Effect.flatMap((source) =>
-        Effect.map(syncGroups(controller, topics, source), (synced) => ({ ...synced, source }))
-      )
-    )
-  )
-  if (found._tag === "Failure") {
+  const sync = Effect.gen(function* () {
+    const read = yield* readSourceGroups(controller, new Set(topics.map((topic) => sourceTopicOf(state, topic))))
+    yield* reconcileHomes(controller, topics, read)
+    const source = yield* undoDelayedCommits(controller, topics, read)
+    return { ...(yield* syncGroups(controller, topics, source)), source }
+  })
+  const markFailed = Effect.sync(() => {
     const why = "its offsets cannot be compared with those at the source"
     controller.groups = controller.groups.map((known) => ({ ...known, state: "failed", why }))
     controller.fedShareGroups = controller.fedShareGroups.map((known) => ({ ...known, state: "failed", why }))
-    return yield* Effect.fail(found.failure)
-  }
-  const { source, groups, outdated } = found.success
+  })
+  const { source, groups, outdated } = yield* Effect.tapError(sync, () => markFailed)
   const shares = yield* syncShareGroups(controller, topics, { listed: source.shareGroups, isDryRun: false })
-  yield* deleteObsoleteNotes(
-    controller,
-    source.shareGroups.map(({ groupId }) => groupId)
-  )
+  yield* deleteObsoleteNotes(controller, source.shareGroups)
   const states = groups.map((each) => source.unrestored.get(each.group) ?? each)
   controller.groups = withLastSync([...states, ...shares.groups], controller.groups)
   controller.fedShareGroups = withLastSync(shares.fedGroups, controller.fedShareGroups)
@@ -239,15 +235,7 @@ const feedCommittedOffsets: Task["round"] = Effect.fnUntraced(function* (control
   const topics = syncedTopicsOf(log.state, document.name).filter((topic) => isTwoWay(log.state, topic))
   const groups = topics.length === 0 ? [] : yield* feedGroups(controller, topics)
   controller.fedGroups = withLastSync(groups, controller.fedGroups)
-  return {}
 })
-
-const storeOffsetMaps: Task["round"] = (controller) =>
-  Effect.as(pageOffsetMaps(controller, controller.document.name), {})
-
-const followAcls: Task["round"] = (controller) => Effect.map(syncAcls(controller), (skipped) => ({ skipped }))
-
-const followQuotas: Task["round"] = (controller) => Effect.as(syncQuotas(controller), {})
 
 /** `apply` has checked the access, but the source may have got an authorizer, or this cluster may have lost its own. */
 const pauseIfExposed: Task["round"] = Effect.fnUntraced(function* (controller) {
@@ -261,16 +249,6 @@ const pauseIfExposed: Task["round"] = Effect.fnUntraced(function* (controller) {
   return { problems: [why] }
 })
 
-const observingDifferences = (mirror: OpenMirror): Task["round"] => {
-  const observe = makeDifferenceObserver(mirror)
-  return () => Effect.map(observe, (observed) => ({ observed }))
-}
-
-const watchStaleWrites: Task["round"] = (controller) => Effect.as(clearStaleNotes(controller), {})
-
-const watchAbandoned: Task["round"] = (controller) =>
-  Effect.map(observeAbandoned(controller), (observed) => ({ observed }))
-
 const checkWayBack: Task["round"] = Effect.fnUntraced(function* (controller) {
   const mirrored = topicsOfMirror(controller.log.state, controller.document.name)
   return { observed: yield* observeWayBack(controller), problems: yield* checkFeedPermissions(controller, mirrored) }
@@ -279,7 +257,7 @@ const checkWayBack: Task["round"] = Effect.fnUntraced(function* (controller) {
 /** Completes the promotion of sealed topics, because the agent that started the promotion may have died. */
 const finishPromotion: Task["round"] = (controller) => {
   const sealed = topicsOfMirror(controller.log.state, controller.document.name).filter(isSealed)
-  return Effect.as(release(controller, sealed), {})
+  return Effect.asVoid(release(controller, sealed))
 }
 
 const watchPromoted: Task["round"] = Effect.fnUntraced(function* (controller) {
