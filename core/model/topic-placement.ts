@@ -31,7 +31,7 @@
  *     replication/buckets/restorable-runs.ts          an abandonment does not read a foreign set
  *     replication/buckets/restore-runs.ts             it restores no foreign topic either
  *     replication/mirror/mirrored-topic.ts            the region's agents copy a mirror topic, and feed it back
- *     replication/mirror/pinned-reads.ts              a mirror's other reads fail with `foreignReadProblem`
+ *     replication/mirror/forward/originals.ts         a mirror's other reads fail with `foreignReadProblem`
  *     replication/mirror/ownership/inherited-placement.ts   a new copy of a deleted mirror topic inherits its pin
  *     replication/mirror/sync/source-restrictions.ts   a copy gets the pin of its source, or no records
  *     core/log/features/ownership/reserved-names.ts   the name of a deleted topic keeps its pin

@@ -14,7 +14,6 @@ import {
 } from "#core/server/cluster-commands.ts"
 import { problemText } from "#core/config/problem.ts"
 import { inSnapshotText } from "#core/agent/topics/snapshot-holds.ts"
-import { changeConfigs } from "#core/log/change-configs.ts"
 import { submitWhile } from "#core/log/submit-while.ts"
 import {
   fedBackTopicsOf,
@@ -28,6 +27,7 @@ import { PeerLinks } from "#core/peer/peer-links.ts"
 import { plural } from "#core/model/text/formatting.ts"
 import { type ConfigResource } from "#core/log/format/resource.ts"
 import { foreignReadProblem, isForeignTopic } from "#core/model/topic-placement.ts"
+import { type PartitionState, type TopicState } from "#core/log/state/log-state.ts"
 import { endFeedRefusals } from "./ownership/abandoned-copies.ts"
 import { collectFedGroups, collectReports } from "./status/collected-reports.ts"
 import { noteFormerSource } from "./forward/shared-ids.ts"
@@ -37,8 +37,7 @@ import { mirrorLimits } from "./limits.ts"
 import { releaseAcls } from "./sync/mirror-acls.ts"
 import { releaseQuotas } from "./sync/mirror-quotas.ts"
 import { checkedMirrorDocument, isMirrorDocument, type MirrorDocument } from "./document/mirror-document.ts"
-import { type Failure, failureText, type MirrorError, requireDone } from "./mirror-error.ts"
-import { documentPlacementProblem } from "./document/mirror-placement.ts"
+import { type Failure, failureText } from "./mirror-error.ts"
 import { type MirrorServices, type OpenMirror } from "./mirror-services.ts"
 import { buildStatus } from "./status/mirror-status.ts"
 import { isSealed, sourceNameOf } from "./mirrored-topic.ts"
@@ -70,14 +69,14 @@ import {
 import { retiredNamesProblem, retireNames } from "./ownership/retired-names.ts"
 import { rollBack } from "./ownership/rollback.ts"
 import { refuseIfStalled } from "./ownership/stalled-topics.ts"
-import { placementIn, withPlacementChanges } from "./document/placement-changes.ts"
+import { documentPlacementProblem, placementIn, withPlacementChanges } from "./document/placement-changes.ts"
 import { buildPlan } from "./plan/mirror-plan.ts"
-import { changeConfigsWhile, isMirrorTopic, isStillPaused } from "./precondition.ts"
+import { isMirrorTopic, isStillPaused, storeConfigs, storeConfigsWhile } from "./precondition.ts"
 import { buildPreview } from "./document/preview.ts"
 import { forgetPromotions, promotedOf } from "./promotion/promoted-topics.ts"
 import { isInProgress, promote } from "./promotion/promotion.ts"
 import { afterSchemaPass, schemasProblem } from "./schemas/command-checks.ts"
-import { awaitsLastPass } from "./schemas/schema-task.ts"
+import { requireLastPass } from "./schemas/schema-task.ts"
 import { findAccessProblem, settingProblemsOf } from "./source/source-access.ts"
 import { brokersOfOneCluster, confirmSource } from "./source/source-identity.ts"
 import { unmatchedPatterns, isSelected, withoutExcluding } from "./document/topic-patterns.ts"
@@ -87,42 +86,47 @@ import { verifyPartition } from "./verify/verify.ts"
 import { endFeeds } from "./reverse/end-feed.ts"
 import { MirrorCommand, type MirrorResponses, type MirrorSummary } from "./mirror-requests.ts"
 import { abandonedCopyLines } from "./status/problems.ts"
+import { unsealedOf } from "./promotion/drain.ts"
 
 export const mirrorHandlers = Effect.gen(function* () {
   const { services, open, reports } = yield* Mirrors
   const cluster = { ...services, open, reports, links: yield* PeerLinks, forecaster: yield* makeForecaster }
   // Each request reads the log to its end first, because another agent may have handled the previous one.
   const serve =
-    <Args, Result>(act: (cluster: Cluster, args: Args) => Effect.Effect<Result, Failure, Scope.Scope>) =>
+    <Args, Result>(act: (cluster: Cluster, args: Args) => Outcome<Result>) =>
     (args: Args) =>
       Effect.flatMap(cluster.log.barrier, () => act(cluster, args)).pipe(
         Effect.scoped,
         Effect.mapError((error) => (error instanceof CommandRefused ? error : unavailable(failureText(error))))
       )
+  const onMirror = <Args extends OfMirror, Result>(act: (mirror: FoundMirror, args: Args) => Outcome<Result>) =>
+    serve((_, args: Args) =>
+      Effect.flatMap(findMirror(cluster, args), (mirror) => act({ ...cluster, ...mirror }, args))
+    )
   return implement(MirrorCommand, {
     apply: serve(apply),
-    list: serve(list),
-    status: serve(status),
-    plan: serve(plan),
+    list: serve(({ log }) => Effect.sync(() => mirrorsOf(log.state).map((mirror) => summaryOf(cluster, mirror)))),
+    status: onMirror(status),
+    plan: onMirror(plan),
     observations: (args) => Effect.sync(() => cluster.forecaster.observe(args)),
-    topics: serve(topics),
-    pause: serve(pausing("paused")),
-    resume: serve(resume),
-    promote: serve(promoteWithForecast),
-    rollback: serve(rollBackTopics),
-    "end-feed": serve(endingFeeds({ isDryRun: false })),
-    "end-feed-preview": serve(endingFeeds({ isDryRun: true })),
-    "confirm-owner": serve(confirmingOwners({ isDryRun: false })),
-    "confirm-owner-preview": serve(confirmingOwners({ isDryRun: true })),
-    "carry-over": serve(carryOverPartition),
-    "record-key-check": serve(recordKeys),
-    restart: serve(restart),
-    delete: serve(remove),
-    "delete-preview": serve(previewRemoval),
-    "late-partitions": serve(latePartitions),
-    uncopied: serve(uncopied),
-    verify: serve(verify),
-    keys: serve(keys)
+    topics: onMirror(topics),
+    pause: onMirror((mirror) => setPaused(mirror, true)),
+    resume: onMirror(resume),
+    promote: onMirror(promoteWithForecast),
+    rollback: onMirror(rollBackTopics),
+    "end-feed": onMirror(endingFeeds({ isDryRun: false })),
+    "end-feed-preview": onMirror(endingFeeds({ isDryRun: true })),
+    "confirm-owner": onMirror(confirmingOwners({ isDryRun: false })),
+    "confirm-owner-preview": onMirror(confirmingOwners({ isDryRun: true })),
+    "carry-over": onMirror(carryOverPartition),
+    "record-key-check": onMirror(recordKeys),
+    restart: onMirror(restart),
+    delete: onMirror(remove),
+    "delete-preview": onMirror(previewRemoval),
+    "late-partitions": onMirror(latePartitions),
+    uncopied: onMirror(uncopied),
+    verify: onMirror(verify),
+    keys: onMirror(keys)
   })
 })
 
@@ -131,10 +135,15 @@ interface Cluster extends MirrorServices, Pick<Mirrors["Service"], "open" | "rep
   readonly forecaster: Forecaster
 }
 
-type Act<Action extends ActionOf<MirrorCommand>> = (
-  cluster: Cluster,
+/** The mirror that a request refers to, as it was at the start of the request. */
+interface FoundMirror extends Cluster, Mirror {}
+
+type Outcome<Result> = Effect.Effect<Result, Failure, Scope.Scope>
+
+type Act<Action extends ActionOf<MirrorCommand>, Target = FoundMirror> = (
+  target: Target,
   args: ArgumentsOf<MirrorCommand, Action>
-) => Effect.Effect<MirrorResponses[Action], Failure, Scope.Scope>
+) => Outcome<MirrorResponses[Action]>
 
 type OfMirror = ArgumentsOf<MirrorCommand, "status">
 type OfTopics = ArgumentsOf<MirrorCommand, "plan">
@@ -143,16 +152,14 @@ type DryRun = { readonly isDryRun: boolean }
 
 const asInvalid = (error: Failure): CommandRefused => invalid(failureText(error))
 
-const apply: Act<"apply"> = Effect.fnUntraced(function* (cluster, args) {
+const apply: Act<"apply", Cluster> = Effect.fnUntraced(function* (cluster, args) {
   const { document: written, isDryRun, replacement, allowsActiveClients, allowsUnpin } = args
   const document = checkedMirrorDocument(written)
   if (!isMirrorDocument(document)) return yield* invalid(document.map(problemText).join("\n"))
   const { log } = cluster
-  if (
-    mirrorsOf(log.state).filter((mirror) => mirror.document.name !== document.name).length >= mirrorLimits.mirrorsMax
-  ) {
+  const others = mirrorsOf(log.state).filter((mirror) => mirror.document.name !== document.name)
+  if (others.length >= mirrorLimits.mirrorsMax)
     return yield* invalid(`there are ${mirrorLimits.mirrorsMax} mirrors already: delete one first`)
-  }
   const problem =
     documentPlacementProblem(cluster, document) ??
     renamedPinProblem(log.state, document) ??
@@ -177,19 +184,12 @@ const apply: Act<"apply"> = Effect.fnUntraced(function* (cluster, args) {
   return { preview, applied: summaryOf(cluster, yield* findMirror(cluster, document)) }
 })
 
-const list: Act<"list"> = (cluster) =>
-  Effect.sync(() => mirrorsOf(cluster.log.state).map((mirror) => summaryOf(cluster, mirror)))
+const status: Act<"status"> = (mirror, { name }) =>
+  Effect.map(collectReports(mirror, name), (collected) => buildStatus(mirror, collected, collected.reports))
 
-const status: Act<"status"> = Effect.fnUntraced(function* (cluster, args) {
-  const mirror = yield* findMirror(cluster, args)
-  const collected = yield* collectReports(cluster, mirror.document.name)
-  return buildStatus(mirror, collected, collected.reports)
-})
-
-const plan: Act<"plan"> = Effect.fnUntraced(function* (cluster, args) {
-  const mirror = yield* findMirror(cluster, args)
-  const { name } = mirror.document
-  const patterns = yield* patternsOf(args, topicNamesOf(cluster, name))
+const plan: Act<"plan"> = Effect.fnUntraced(function* (mirror, args) {
+  const { name } = args
+  const patterns = yield* patternsOf(args, topicNamesOf(mirror))
   const options = {
     patterns,
     topicsMax: Infinity,
@@ -197,23 +197,22 @@ const plan: Act<"plan"> = Effect.fnUntraced(function* (cluster, args) {
     showsPrincipals: true
   }
   const [reports, throughput] = yield* Effect.all(
-    [collectReports(cluster, name), cluster.forecaster.forecast({ name, topics: patterns })],
+    [collectReports(mirror, name), mirror.forecaster.forecast({ name, topics: patterns })],
     { concurrency: 2 }
   )
   return { ...buildPlan(mirror, reports, options), throughput }
 })
 
-const pausing = (state: "paused" | "running"): Act<"pause"> =>
-  Effect.fnUntraced(function* (cluster, args) {
-    const { document } = yield* findMirror(cluster, args)
-    const isPaused = state === "paused"
-    yield* configure(cluster, mirrorResource(document.name), (current) => {
-      const mirror = mirrorIn(current)
-      const pause = isPaused ? (pauseIn(current) ?? cluster.entropy.uuid()) : undefined
-      return mirror === undefined ? current : mirrorConfigs(mirror.document, pause, current)
-    })
-    return summaryOf(cluster, { document, isPaused })
+/** It looks up the mirror again, because its callers may have waited since the request started. */
+const setPaused = Effect.fnUntraced(function* (mirror: FoundMirror, isPaused: boolean) {
+  const { document } = yield* findMirror(mirror, mirror.document)
+  yield* storeConfigs(mirror, mirrorResource(document.name), (current) => {
+    const stored = mirrorIn(current)
+    const pause = isPaused ? (pauseIn(current) ?? mirror.entropy.uuid()) : undefined
+    return stored === undefined ? current : mirrorConfigs(stored.document, pause, current)
   })
+  return summaryOf(mirror, { document, isPaused })
+})
 
 const requireSettings = ({ access }: Cluster, document: MirrorDocument) => {
   const unset = settingProblemsOf(document, access)
@@ -221,160 +220,144 @@ const requireSettings = ({ access }: Cluster, document: MirrorDocument) => {
 }
 
 /** A source that cannot be queried now does not prevent it. The controller pauses the mirror again if necessary. */
-const resume: Act<"resume"> = Effect.fnUntraced(function* (cluster, args) {
-  const { document } = yield* findMirror(cluster, args)
-  yield* requireSettings(cluster, document)
-  const problem = yield* Effect.flatMap(cluster.open(document, "resume"), findAccessProblem).pipe(
+const resume: Act<"resume"> = Effect.fnUntraced(function* (mirror) {
+  yield* requireSettings(mirror, mirror.document)
+  const problem = yield* Effect.flatMap(open(mirror, "resume"), findAccessProblem).pipe(
     Effect.timeout(mirrorLimits.mirrorNameLookupMs),
     Effect.orElseSucceed(() => undefined)
   )
-  return yield* problem === undefined ? pausing("running")(cluster, args) : invalid(problem)
+  return yield* problem === undefined ? setPaused(mirror, false) : invalid(problem)
 })
 
-const promoteWithForecast: Act<"promote"> = Effect.fnUntraced(function* (cluster, args) {
-  const promotion = yield* promoteTopics(cluster, args)
+const open = (mirror: FoundMirror, purpose: string) => mirror.open(mirror.document, purpose)
+
+const pausedText = (name: string, aim: string): string => `mirror ${name} is paused: resume it, so that ${aim}`
+
+const promoteWithForecast: Act<"promote"> = Effect.fnUntraced(function* (mirror, args) {
+  const promotion = yield* promoteTopics(mirror, args)
   if (!args.isDryRun || isInProgress(promotion, args.isDryRun)) return promotion
-  return { ...promotion, throughput: yield* cluster.forecaster.forecast(args) }
+  return { ...promotion, throughput: yield* mirror.forecaster.forecast(args) }
 })
 
-const promoteTopics: Act<"promote"> = Effect.fnUntraced(function* (cluster, args) {
-  const { document, isPaused } = yield* findMirror(cluster, args)
+const promoteTopics: Act<"promote"> = Effect.fnUntraced(function* (mirror, args) {
   const options = {
     ...args,
-    topics: yield* patternsOf(args, topicNamesOf(cluster, document.name)),
+    topics: yield* patternsOf(args, topicNamesOf(mirror)),
     since: args.since,
-    querySwitched: Effect.map(collectReports(cluster, document.name), ({ reports }) => findSwitched(reports))
+    querySwitched: Effect.map(collectReports(mirror, args.name), ({ reports }) => findSwitched(reports))
   }
-  if (args.isWithoutSource) return yield* promote({ ...cluster, document }, options)
-  const paused = `mirror ${document.name} is paused: resume it, so that the last records are copied`
-  if (isPaused && !options.isDryRun) return yield* invalid(paused)
-  const promoting = Effect.mapError(promote(yield* cluster.open(document, "promote"), options), (error) =>
+  if (args.isWithoutSource) return yield* promote(mirror, options)
+  const paused = pausedText(args.name, "the last records are copied")
+  if (mirror.isPaused && !args.isDryRun) return yield* invalid(paused)
+  const promoting = Effect.mapError(promote(yield* open(mirror, "promote"), options), (error) =>
     unavailable(`${failureText(error)} (try again; if the source is lost, add --without-source)`)
   )
-  const promotion = yield* isPaused ? promoting : afterSchemaPass({ ...cluster, document }, options, promoting)
-  if (isPaused) return { ...promotion, refusals: [paused, ...promotion.refusals] }
-  return yield* refuseIfStalled(cluster, { mirror: document.name, isDryRun: options.isDryRun }, promotion)
+  const promotion = yield* mirror.isPaused ? promoting : afterSchemaPass(mirror, options, promoting)
+  if (mirror.isPaused) return { ...promotion, refusals: [paused, ...promotion.refusals] }
+  return yield* refuseIfStalled(mirror, args, promotion)
 })
 
-const rollBackTopics: Act<"rollback"> = Effect.fnUntraced(function* (cluster, args) {
-  const { document, isPaused } = yield* findMirror(cluster, args)
-  const patterns = yield* patternsOf(args, topicNamesOf(cluster, document.name))
-  if (isPaused)
-    return yield* invalid(`mirror ${document.name} is paused: resume it, so that the source gets the last records`)
-  const { isDryRun } = args
-  const reportedGroups = yield* collectFedGroups(cluster, document.name)
-  const mirror = { ...(yield* cluster.open(document, "rollback")), reportedGroups }
-  const rollback = yield* rollBack(mirror, { topics: patterns, isDryRun })
-  return yield* refuseIfStalled(cluster, { mirror: document.name, isDryRun }, rollback)
+const rollBackTopics: Act<"rollback"> = Effect.fnUntraced(function* (mirror, args) {
+  yield* patternsOf(args, topicNamesOf(mirror))
+  if (mirror.isPaused) return yield* invalid(pausedText(args.name, "the source gets the last records"))
+  const reportedGroups = yield* collectFedGroups(mirror, args.name)
+  const rollback = yield* rollBack({ ...(yield* open(mirror, "rollback")), reportedGroups }, args)
+  return yield* refuseIfStalled(mirror, args, rollback)
 })
 
-const topicNamesOf = ({ log: { state } }: Cluster, mirror: string): ReadonlyArray<string> => [
-  ...topicsOfMirror(state, mirror).map(({ name }) => name),
-  ...Array.from(promotedOf(state, mirror).values(), ({ topic }) => topic)
+const topicNamesOf = ({ log: { state }, document }: FoundMirror): ReadonlyArray<string> => [
+  ...topicsOfMirror(state, document.name).map(({ name }) => name),
+  ...Array.from(promotedOf(state, document.name).values(), ({ topic }) => topic)
 ]
 
 const endingFeeds = (dryRun: DryRun): Act<"end-feed"> =>
-  Effect.fnUntraced(function* (cluster, args) {
-    const { document } = yield* findMirror(cluster, args)
-    const { name } = document
-    const patterns = yield* patternsOf(args, topicNamesOf(cluster, name))
-    const last = yield* status(cluster, args)
-    const refusals = args.allowsAbandoned ? [] : endFeedRefusals(document, last, patterns)
+  Effect.fnUntraced(function* (mirror, args) {
+    const patterns = yield* patternsOf(args, topicNamesOf(mirror))
+    const last = yield* status(mirror, args)
+    const refusals = args.allowsAbandoned ? [] : endFeedRefusals(mirror.document, last, patterns)
     if (refusals.length > 0) return yield* invalid(refusals.join("\n"))
-    const fed = fedBackTopicsOf(cluster.log.state, name).map(({ topic }) => topic)
+    const fed = fedBackTopicsOf(mirror.log.state, args.name).map(({ topic }) => topic)
     const chosen = fed.filter((topic) => isSelected(patterns, topic.name))
-    yield* endFeeds(cluster.log, chosen, dryRun)
+    yield* endFeeds(mirror.log, chosen, dryRun)
     const names = chosen.map((topic) => topic.name).toSorted()
     const isAffected = (topic: string): boolean => last.promoted.includes(topic) && isSelected(patterns, topic)
     return { topics: names, warnings: abandonedCopyLines(last, isAffected) }
   })
 
 const confirmingOwners = (dryRun: DryRun): Act<"confirm-owner"> =>
-  Effect.fnUntraced(function* (cluster, args) {
-    const mirror = yield* findMirror(cluster, args)
+  Effect.fnUntraced(function* (mirror, args) {
     const { name, owner } = args
-    const unconfirmed = unconfirmedTopicsOf(cluster.log.state, name).map((each) => each.name)
-    const patterns = yield* patternsOf(args, [...topicNamesOf(cluster, name), ...unconfirmed])
+    const unconfirmed = unconfirmedTopicsOf(mirror.log.state, name).map((each) => each.name)
+    const patterns = yield* patternsOf(args, [...topicNamesOf(mirror), ...unconfirmed])
     if (owner === "source" && !args.isWithoutSource)
-      yield* requireSource(cluster, mirror, (open) => checkSourceCopies(open, patterns))
-    return yield* confirmOwner(cluster.log, { mirror: name, owner, patterns, ...dryRun })
+      yield* requireSource(mirror, (opened) => checkSourceCopies(opened, patterns))
+    return yield* confirmOwner(mirror.log, { mirror: name, owner, patterns, ...dryRun })
   })
 
-const topics: Act<"topics"> = Effect.fnUntraced(function* (cluster, args) {
-  const all = yield* (args.includesFedBack ? comparableTopicsOf : mirrorTopicsOf)(cluster, args)
-  const patterns = yield* patternsOf(
-    args,
-    all.map(({ name }) => name),
-    args.includesFedBack ? "topic that the mirror copies or feeds back" : "topic of the mirror that is not promoted"
-  )
+const topics: Act<"topics"> = Effect.fnUntraced(function* (mirror, args) {
+  const { state } = mirror.log
+  const all = args.includesFedBack ? comparableTopicsOf(mirror) : unsealedOf(mirror)
+  const kind = args.includesFedBack
+    ? "topic that the mirror copies or feeds back"
+    : "topic of the mirror that is not promoted"
+  const names = all.map(({ name }) => name)
+  const patterns = yield* patternsOf(args, names, kind)
   const chosen = all.filter(({ name }) => isSelected(patterns, name))
-  if (args.isForDeletion) {
-    const { log } = cluster
-    const inSnapshot = chosen.find(({ topicId }) => log.state.snapshots.includes(topicId))
-    if (inSnapshot !== undefined) return yield* invalid(inSnapshotText(log.state, inSnapshot))
-  }
+  const inSnapshot = args.isForDeletion && chosen.find(({ topicId }) => state.snapshots.includes(topicId))
+  if (inSnapshot) return yield* invalid(inSnapshotText(state, inSnapshot))
   return chosen.map((topic) => {
     const { name, topicId, partitions } = topic
-    const isPinnedElsewhere = isForeignTopic(topic, cluster.directory.self.region)
+    const isPinnedElsewhere = isForeignTopic(topic, mirror.directory.self.region)
     return { name, topicId, partitions: partitions.length, isUnverified: isUnverified(topic), isPinnedElsewhere }
   })
 })
 
-const uncopied: Act<"uncopied"> = Effect.fnUntraced(function* (cluster, args) {
-  const { document } = yield* findMirror(cluster, args)
-  const survey = yield* surveyTopics(yield* cluster.open(document, "verify"))
-  return uncopiedOf(document.name, survey).filter(({ topic }) => isSelected(args.topics, topic))
+const uncopied: Act<"uncopied"> = Effect.fnUntraced(function* (mirror, args) {
+  const survey = yield* surveyTopics(yield* open(mirror, "verify"))
+  return uncopiedOf(args.name, survey).filter(({ topic }) => isSelected(args.topics, topic))
 })
 
 /** The refusal is `unavailable`, so that the command tries its other bootstrap addresses. */
-const readablePartitionOf = (cluster: Cluster, args: OfPartition) =>
-  Effect.tap(partitionOf(cluster, args), ({ state }) => {
-    const problem = foreignReadProblem(state.topic, cluster.directory.self.region)
-    return problem === undefined ? Effect.void : Effect.fail(unavailable(problem))
-  })
+const openToRead = (mirror: FoundMirror, { topic }: PartitionState, purpose: string): Outcome<OpenMirror> => {
+  const problem = foreignReadProblem(topic, mirror.directory.self.region)
+  return problem === undefined ? open(mirror, purpose) : unavailable(problem)
+}
 
-const partitionOf = Effect.fnUntraced(function* (cluster: Cluster, args: OfPartition) {
-  const { document } = yield* findMirror(cluster, args)
-  const topic = (yield* comparableTopicsOf(cluster, args)).find(({ name }) => name === args.topic)
-  const state = topic?.partitions[args.partition]
-  if (state === undefined)
-    return yield* invalid(`mirror ${document.name} does not copy ${args.topic}/${args.partition}`)
-  if ((args.topicId ?? state.topic.topicId) === state.topic.topicId) return { document, state }
-  return yield* invalid(`topic ${args.topic} was restarted meanwhile: verify it again`)
+const partitionOf = (mirror: FoundMirror, args: OfPartition): Outcome<PartitionState> => {
+  const state = comparableTopicsOf(mirror).find(({ name }) => name === args.topic)?.partitions[args.partition]
+  if (state === undefined) return invalid(`mirror ${args.name} does not copy ${args.topic}/${args.partition}`)
+  if ((args.topicId ?? state.topic.topicId) === state.topic.topicId) return Effect.succeed(state)
+  return invalid(`topic ${args.topic} was restarted meanwhile: verify it again`)
+}
+
+const latePartitions: Act<"late-partitions"> = Effect.fnUntraced(function* (mirror, args) {
+  const patterns = yield* patternsOf(args, topicNamesOf(mirror))
+  if (mirror.isPaused) return yield* invalid(pausedText(args.name, "it may read the source"))
+  return yield* findLatePartitions(yield* open(mirror, "carry-over"), patterns)
 })
 
-const latePartitions: Act<"late-partitions"> = Effect.fnUntraced(function* (cluster, args) {
-  const { document, isPaused } = yield* findMirror(cluster, args)
-  const patterns = yield* patternsOf(args, topicNamesOf(cluster, document.name))
-  if (isPaused) return yield* invalid(`mirror ${document.name} is paused: resume it, so that it may read the source`)
-  return yield* findLatePartitions(yield* cluster.open(document, "carry-over"), patterns)
-})
-
-const carryOverPartition: Act<"carry-over"> = Effect.fnUntraced(function* (cluster, args) {
-  const { document } = yield* findMirror(cluster, args)
-  const found = promotedTopicsOf(cluster.log.state, document.name).find(({ topic }) => topic.name === args.topic)
+const carryOverPartition: Act<"carry-over"> = Effect.fnUntraced(function* (mirror, args) {
+  const found = promotedTopicsOf(mirror.log.state, args.name).find(({ topic }) => topic.name === args.topic)
   const state = found?.topic.partitions[args.partition]
   if (found === undefined || state === undefined || (args.topicId ?? found.topic.topicId) !== found.topic.topicId) {
-    return yield* invalid(`${args.topic}/${args.partition} is not a promoted partition of mirror ${document.name}`)
+    return yield* invalid(`${args.topic}/${args.partition} is not a promoted partition of mirror ${args.name}`)
   }
-  const problem = foreignReadProblem(state.topic, cluster.directory.self.region)
-  if (problem !== undefined) return yield* unavailable(problem)
-  return yield* carryOver(yield* cluster.open(document, "carry-over"), { promoted: found.promoted, state }, args)
+  return yield* carryOver(yield* openToRead(mirror, state, "carry-over"), { promoted: found.promoted, state }, args)
 })
 
-const verify: Act<"verify"> = Effect.fnUntraced(function* (cluster, args) {
-  const { document, state } = yield* readablePartitionOf(cluster, args)
-  return yield* verifyPartition(yield* cluster.open(document, "verify"), state, args.range)
+const verify: Act<"verify"> = Effect.fnUntraced(function* (mirror, args) {
+  const state = yield* partitionOf(mirror, args)
+  return yield* verifyPartition(yield* openToRead(mirror, state, "verify"), state, args.range)
 })
 
-const keys: Act<"keys"> = Effect.fnUntraced(function* (cluster, args) {
-  const { document, state } = yield* readablePartitionOf(cluster, args)
-  return yield* readKeys(yield* cluster.open(document, "verify"), state, args.offset)
+const keys: Act<"keys"> = Effect.fnUntraced(function* (mirror, args) {
+  const state = yield* partitionOf(mirror, args)
+  return yield* readKeys(yield* openToRead(mirror, state, "verify"), state, args.offset)
 })
 
-const recordKeys: Act<"record-key-check"> = Effect.fnUntraced(function* (cluster, args) {
-  const { state } = yield* partitionOf(cluster, args)
-  yield* recordKeyCheck(cluster, state, args)
+const recordKeys: Act<"record-key-check"> = Effect.fnUntraced(function* (mirror, args) {
+  const state = yield* partitionOf(mirror, args)
+  yield* recordKeyCheck(mirror, state, args)
   return { isUnverified: unverifiedEndOf(state) > 0 }
 })
 
@@ -382,13 +365,13 @@ const recordKeys: Act<"record-key-check"> = Effect.fnUntraced(function* (cluster
  * Deletes mirror topics, so that the mirror recreates them. It selects them by id, so that a repeated request does not
  * delete the recreated topics. The sequencer reserves their names meanwhile (core/log/features/ownership/reserved-names.ts).
  */
-const restart: Act<"restart"> = Effect.fnUntraced(function* (cluster, args) {
-  const { log } = cluster
-  const mirror = yield* findMirror(cluster, args)
-  if (!args.isWithoutSource) yield* requireSource(cluster, mirror)
-  const ids = new Set(args.topicIds)
-  const chosen = (yield* mirrorTopicsOf(cluster, args)).filter(({ topicId }) => ids.has(topicId))
-  const { name } = mirror.document
+const restart: Act<"restart"> = Effect.fnUntraced(function* (mirror, { name, topicIds, isWithoutSource }) {
+  const { log } = mirror
+  if (!isWithoutSource) yield* requireSource(mirror)
+  // The mirror may have been deleted while the source was queried.
+  yield* findMirror(mirror, { name })
+  const ids = new Set(topicIds)
+  const chosen = unsealedOf(mirror).filter(({ topicId }) => ids.has(topicId))
   const rolledBack = chosen
     .filter((topic) => termOf(topic) > 0)
     .map((topic) => ({ topicId: topic.topicId, sourceTopic: sourceNameOf(topic), isDue: isMirrorTopic(topic.topicId) }))
@@ -412,22 +395,18 @@ const restart: Act<"restart"> = Effect.fnUntraced(function* (cluster, args) {
  * Deletes a mirror. A paused mirror creates no mirror topics. The deletion therefore pauses the mirror, and then checks
  * that it has no mirror topics. Each step of the deletion has the precondition that the mirror was not resumed.
  */
-const remove: Act<"delete"> = Effect.fnUntraced(function* (cluster, args) {
-  const { log } = cluster
-  const { name } = (yield* findMirror(cluster, args)).document
+const remove: Act<"delete"> = Effect.fnUntraced(function* (mirror, { name }) {
+  const { log } = mirror
   const own = mirrorResource(name)
-  yield* requireNoMirrorTopics(cluster, name)
-  yield* pausing("paused")(cluster, args)
+  yield* requireNoMirrorTopics(mirror, name)
+  yield* requireLastPass(log.state, mirror)
+  yield* setPaused(mirror, true)
   const pause = pauseIn(log.state.configsOf(own))
-  yield* requireNoMirrorTopics(cluster, name)
+  yield* requireNoMirrorTopics(mirror, name)
   const endedFeeds = fedBackTopicsOf(log.state, name).map(({ topic }) => topic.name)
   if (pause !== undefined) {
     const precondition = isStillPaused({ mirror: name, pause })
-    const clear = (resource: ConfigResource) =>
-      Effect.flatMap(
-        changeConfigsWhile(log, precondition, resource, () => new Map()),
-        requireDone
-      )
+    const clear = (resource: ConfigResource) => storeConfigsWhile(log, precondition, resource, () => new Map())
     yield* releaseAcls(log, name, precondition)
     yield* releaseQuotas(log, name, precondition)
     const records = lastPromotionsOf(log.state, name).map(({ topicId }) => promotionResourceOf(topicId))
@@ -435,7 +414,7 @@ const remove: Act<"delete"> = Effect.fnUntraced(function* (cluster, args) {
       concurrency: mirrorLimits.mirrorRecordsAtOnce
     })
     yield* retireNames(log, name, precondition)
-    yield* noteFormerSource(cluster)
+    yield* noteFormerSource(mirror)
     yield* clear(own)
   }
   yield* log.barrier
@@ -443,10 +422,10 @@ const remove: Act<"delete"> = Effect.fnUntraced(function* (cluster, args) {
   return yield* invalid(`mirror ${name} was resumed or recreated meanwhile: run the command again to delete it`)
 })
 
-const previewRemoval: Act<"delete-preview"> = Effect.fnUntraced(function* (cluster, args) {
-  const deletable = yield* mirrorTopicsOf(cluster, args)
-  yield* requireNoMirrorTopics(cluster, args.name, args.deletesTopics ? deletable.length : 0)
-  return { endedFeeds: fedBackTopicsOf(cluster.log.state, args.name).map(({ topic }) => topic.name) }
+const previewRemoval: Act<"delete-preview"> = Effect.fnUntraced(function* (mirror, { name, deletesTopics }) {
+  yield* requireNoMirrorTopics(mirror, name, deletesTopics ? unsealedOf(mirror).length : 0)
+  yield* requireLastPass(mirror.log.state, mirror)
+  return { endedFeeds: fedBackTopicsOf(mirror.log.state, name).map(({ topic }) => topic.name) }
 })
 
 /** `deletedCount` is the number of mirror topics that a dry run treats as deleted. */
@@ -457,11 +436,6 @@ const requireNoMirrorTopics = Effect.fnUntraced(function* ({ log }: Cluster, nam
   }
   const [unconfirmed] = unconfirmedTopicsOf(log.state, name)
   if (unconfirmed !== undefined) return yield* invalid(unconfirmedProblem(unconfirmed)!)
-  if (mirrorsOf(log.state).some((mirror) => mirror.document.name === name && awaitsLastPass(log.state, mirror))) {
-    return yield* invalid(
-      `mirror ${name} has not copied the last schemas yet: see \`meridian mirror status\`, or remove \`schemas\` from its file`
-    )
-  }
   const following = topicsOfMirror(log.state, name).length - deletedCount
   if (following === 0) return
   return yield* invalid(
@@ -486,16 +460,9 @@ const findMirror = ({ log }: Cluster, { name }: OfMirror): Effect.Effect<Mirror,
   )
 }
 
-const mirrorTopicsOf = (cluster: Cluster, args: OfMirror) =>
-  Effect.map(findMirror(cluster, args), ({ document }) =>
-    topicsOfMirror(cluster.log.state, document.name).filter((topic) => !isSealed(topic))
-  )
-
 /** Returns the topics that `verify` compares with the source. */
-const comparableTopicsOf = (cluster: Cluster, args: OfMirror) =>
-  Effect.map(findMirror(cluster, args), ({ document }) =>
-    syncedTopicsOf(cluster.log.state, document.name).filter((topic) => !isSealed(topic))
-  )
+const comparableTopicsOf = ({ log, document }: FoundMirror): ReadonlyArray<TopicState> =>
+  syncedTopicsOf(log.state, document.name).filter((topic) => !isSealed(topic))
 
 /** Returns the patterns of `--topic`. Each must match at least one of the names. */
 const patternsOf = (
@@ -513,23 +480,16 @@ const patternsOf = (
     : Effect.fail(invalid("--exclude-topic: all selected topics are excluded"))
 }
 
-const configure = (
-  { log }: Cluster,
-  resource: ConfigResource,
-  changed: (current: ReadonlyMap<string, string>) => ReadonlyMap<string, string>
-): Effect.Effect<void, MirrorError> => Effect.flatMap(changeConfigs({ log }, resource, changed), requireDone)
-
 /**
  * Guards the commands that delete topics so that the mirror copies them again. Such a topic may be the last copy.
  *
  * Fails unless the source responds and passes `check`.
  */
 const requireSource = (
-  { open }: Pick<Mirrors["Service"], "open">,
-  { document }: Mirror,
+  mirror: FoundMirror,
   check: (mirror: OpenMirror) => Effect.Effect<void, Failure> = () => Effect.void
 ): Effect.Effect<void, CommandRefused, Scope.Scope> =>
-  open(document, "restart").pipe(Effect.tap(confirmSource), Effect.flatMap(check), Effect.mapError(refusalOf))
+  open(mirror, "restart").pipe(Effect.tap(confirmSource), Effect.flatMap(check), Effect.mapError(refusalOf))
 
 const refusalOf = (error: Failure): CommandRefused =>
   unavailable(

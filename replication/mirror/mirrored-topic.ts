@@ -1,12 +1,14 @@
 /** Reads how a mirror topic relates to its source topic (core/model/ownership.ts) [pure]. */
 import { type PartitionOffset, type PartitionPlace } from "#core/client/admin/list-offsets.ts"
-import { type PartitionState, type TopicState } from "#core/log/state/log-state.ts"
+import { type LogState, type PartitionState, type TopicState } from "#core/log/state/log-state.ts"
 import { linkOf, ownershipOf } from "#core/log/features/ownership/topic-ownership.ts"
 import { agentsForRole } from "#core/model/agent-profile.ts"
 import { isForeignTopic } from "#core/model/topic-placement.ts"
 import { UUID_ZERO } from "#core/model/uuid.ts"
 import { type AgentRecord } from "#core/ports/metadata-store.ts"
 import { firstItemsText } from "#core/model/text/formatting.ts"
+import { ALL_BROKERS } from "#core/log/format/resource.ts"
+import { effectiveTopicConfig } from "#core/config/topic-config.ts"
 import { mirrorLimits } from "./limits.ts"
 
 type Topic = Pick<TopicState, "configs">
@@ -33,6 +35,11 @@ export const copiersOf = (topic: Topic, members: ReadonlyArray<AgentRecord>): Re
   const candidates = members.filter(({ region }) => !isForeignTopic(topic, region))
   return agentsForRole("mirror", candidates)
 }
+
+export const effectiveConfigOf = (
+  state: Pick<LogState, "configsOf">,
+  { configs }: Topic
+): ReturnType<typeof effectiveTopicConfig> => effectiveTopicConfig(configs, state.configsOf(ALL_BROKERS))
 
 export const isSealed = (topic: Topic): boolean => ownershipOf(topic).kind === "sealed"
 

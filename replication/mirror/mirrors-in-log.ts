@@ -32,10 +32,7 @@ const CLUSTER_ID = "clusterId"
 export { mirrorResource }
 
 /** Returns the resource that holds the mirror's missed offset ranges (missed-offsets.ts). */
-export const missedResource = (name: string): ConfigResource => ({
-  type: "broker",
-  name: `${MIRROR_PREFIX}${name}/missed`
-})
+export const missedResource = (name: string): ConfigResource => mirrorResource(`${name}/missed`)
 
 export const isMissedResource = ({ type, name }: ConfigResource): boolean =>
   type === "broker" &&
@@ -46,10 +43,7 @@ export const isMissedResource = ({ type, name }: ConfigResource): boolean =>
 const SHARES = "/shares/"
 
 /** Returns the resource that holds a mirror's note about one share group (shares/group-note.ts). */
-export const shareNoteResource = (name: string, key: string): ConfigResource => ({
-  type: "broker",
-  name: MIRROR_PREFIX + name + SHARES + key
-})
+export const shareNoteResource = (name: string, key: string): ConfigResource => mirrorResource(name + SHARES + key)
 
 export const isShareNoteResource = ({ type, name }: ConfigResource): boolean =>
   type === "broker" && name.startsWith(MIRROR_PREFIX) && name.includes(SHARES, MIRROR_PREFIX.length)
@@ -123,5 +117,8 @@ export const topicsOfMirror = (state: Pick<LogState, "topics">, name: string): R
 export const mirrorTopicsBySource = (state: Pick<LogState, "topics">, name: string): ReadonlyMap<string, TopicState> =>
   new Map(topicsOfMirror(state, name).map((topic) => [sourceNameOf(topic), topic]))
 
-export const storedDocumentOf = (state: LogState, mirror: string): MirrorDocument | undefined =>
-  mirrorIn(state.configsOf(mirrorResource(mirror)))?.document
+export const storedMirrorOf = (state: LogState, name: string): Mirror | undefined =>
+  mirrorIn(state.configsOf(mirrorResource(name)))
+
+export const storedDocumentOf = (state: LogState, name: string): MirrorDocument | undefined =>
+  storedMirrorOf(state, name)?.document

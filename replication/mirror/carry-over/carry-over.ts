@@ -9,33 +9,38 @@
  * - The reverse feed resumes only after the steps have passed all of its foreign ranges.
  */
 import { Effect } from "effect"
-import { fetchOnce } from "#core/client/reading/fetch-once.ts"
 import { offsetAt } from "#core/client/admin/topics.ts"
 import { feedProgressOf } from "#core/log/features/feeds/feed-progress.ts"
 import { type PartitionState } from "#core/log/state/log-state.ts"
 import { promotionOf } from "#core/log/features/ownership/topic-ownership.ts"
 import { collisionKeyOf, isAmbiguousId, producerIdKindOf } from "#core/log/state/producer-id-ranges.ts"
-import { storedTimestampOf } from "#core/model/stored-timestamp.ts"
 import { foreignReadProblem } from "#core/model/topic-placement.ts"
 import { type BatchOutcome } from "#core/produce/produced-batch.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
 import { type Retry } from "#core/records/compare-records.ts"
 import { monotonicMs } from "#core/runtime/monotonic.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
-import { findOriginalHere, type Original, OriginalScan } from "../forward/originals.ts"
+import { findOriginalHere, type Original, OriginalScan, withPinCheck } from "../forward/originals.ts"
 import { acceptedOffsetOf } from "../forward/write-rules.ts"
 import { untranslatedIdOf } from "../source/source-producer-ids.ts"
 import { findStartOfFed } from "./late-sample.ts"
 import { mirrorLimits } from "../limits.ts"
 import { type Failure, MirrorError } from "../mirror-error.ts"
 import { type MirrorServices, type OpenMirror } from "../mirror-services.ts"
-import { withPinCheck } from "../pinned-reads.ts"
 import { addTopicIdToNote } from "../promotion/promoted-topics.ts"
 import { submitFeedUpdates, uncarriedOf } from "../reverse/stored-progress.ts"
 import { confirmPromotedSource } from "../source/source-history.ts"
-import { type LateRange, lateRangesOf, offsetCountOf, type PromotedPartition } from "./late-ranges.ts"
+import {
+  type LateRange,
+  lateRangesOf,
+  offsetCountOf,
+  type PromotedPartition,
+  restoredRangesOf,
+  unknownRangesProblem
+} from "./late-ranges.ts"
 import { buildLateBatch, type Destination, type LateBatch, type LateCounts, originOf } from "./late-records.ts"
-import { restoredRangesOf, unknownRangesProblem } from "./restored-ranges.ts"
+import { anonymousSummaryOf } from "../copy/copied-batches.ts"
+import { fetchAt } from "../source/source-cluster.ts"
 import { type CarryStep } from "#core/segment/run-summary.ts"
 
 export interface CarryRequest {
@@ -93,7 +98,7 @@ export const carryOver = Effect.fnUntraced(function* (
     if (isDryRun) nextOffset = step.nextOffset
     if (isDryRun || (yield* commitStep(mirror, late.state, step, found))) counts = sumOfCounts(counts, found)
   }
-  if (remaining().length === 0) forgetScan(late.state)
+  if (remaining().length === 0) scans.delete(late.state)
   if (!isDryRun) yield* releaseFeed(mirror, late.state)
   if (!isDryRun && Object.values(counts).some((count) => count > 0)) {
     yield* logEvent("mirror.records_carried_over", { mirror: document.name, topic: topic.name, partition, ...counts })
@@ -112,8 +117,12 @@ const readUnrestoredStep: typeof readStep = (mirror, late, { fromOffset, nextOff
   const restored = ranges.find((each) => each.nextOffset > fromOffset && each.fromOffset < nextOffset)
   if (restored === undefined || restored.fromOffset > fromOffset)
     return readStep(mirror, late, { fromOffset, nextOffset: restored?.fromOffset ?? nextOffset })
-  const skipped = { batch: undefined, sequences: [], nextOffset: Math.min(nextOffset, restored.nextOffset) }
-  return Effect.succeed({ ...NOTHING_CARRIED, ...skipped })
+  return Effect.succeed(skipTo(Math.min(nextOffset, restored.nextOffset)))
+}
+
+/** Returns a step that carries nothing over. */
+const skipTo = (nextOffset: number): LateBatch & CarriedCounts => {
+  return { ...NOTHING_CARRIED, batch: undefined, sequences: [], nextOffset }
 }
 
 /**
@@ -127,9 +136,8 @@ const readStep = Effect.fnUntraced(function* (
 ): Effect.fn.Return<(LateBatch & CarriedCounts) | "unfinished" | undefined, Failure> {
   const { log, source, document } = mirror
   const place = { topic: promoted.sourceTopic, partition: state.partition }
-  const { mirrorCarryBytes: partitionBytes, mirrorQueryMs: timeoutMs } = mirrorLimits
-  const options = { partitionBytes, timeoutMs, isReadCommitted: true }
-  const fetched = (yield* fetchOnce(source, [{ ...place, offset: fromOffset }], options))[0]!
+  const { mirrorCarryBytes, mirrorQueryMs } = mirrorLimits
+  const fetched = yield* fetchAt(source, { ...place, offset: fromOffset }, mirrorCarryBytes, { isReadCommitted: true })
   const unreadable = (why: unknown): MirrorError =>
     new MirrorError({ message: `offset ${fromOffset} of the source cannot be read: ${String(why)}` })
   const promotion = promotionOf(log.state, state.topic)
@@ -139,24 +147,15 @@ const readStep = Effect.fnUntraced(function* (
     const checked = withPinCheck(mirror, state, mirror.directory.self.region)
     const compared = yield* compareLateBatches(checked, { promoted, state }, known, fetched.batches)
     if (compared === undefined) return "unfinished"
-    const to = { ...known, compared }
     const range = { fromOffset, nextOffset: Math.min(nextOffset, fetched.nextOffset) }
-    return {
-      ...(yield* Effect.try({ try: () => buildLateBatch(to, fetched.batches, range), catch: unreadable })),
-      lost: 0
-    }
+    const build = () => buildLateBatch({ ...known, compared }, fetched.batches, range)
+    return { ...(yield* Effect.try({ try: build, catch: unreadable })), lost: 0 }
   }
-  const startOffset = Math.min(yield* offsetAt(source, place, "earliest", timeoutMs), nextOffset)
+  const startOffset = Math.min(yield* offsetAt(source, place, "earliest", mirrorQueryMs), nextOffset)
   if (startOffset > fromOffset) {
     const scope = { clusterId: log.state.clusterId ?? "", term: promotion?.term ?? 0 }
     const fedOffset = yield* findStartOfFed(source, scope, { ...place, offset: startOffset })
-    return {
-      ...NOTHING_CARRIED,
-      lost: Math.max(0, fedOffset - fromOffset),
-      batch: undefined,
-      sequences: [],
-      nextOffset: startOffset
-    }
+    return { ...skipTo(startOffset), lost: Math.max(0, fedOffset - fromOffset) }
   }
   return fetched.hasOpenTransaction ? undefined : yield* unreadable("the response has no records")
 })
@@ -171,23 +170,11 @@ const commitStep = Effect.fnUntraced(function* (
   if (batch === undefined) {
     return (yield* log.submit({ kind: "skip-late-records", topicId, partition, step })).result === "skipped"
   }
-  const summary = {
-    offsetCount: batchHeader.recordCount(batch, 0),
-    maxTimestampMs: storedTimestampOf(batchHeader.maxTimestamp(batch, 0)),
-    producerId: -1,
-    producerEpoch: -1,
-    baseSequence: -1
-  }
+  const summary = anonymousSummaryOf(batchHeader.recordCount(batch, 0), batchHeader.maxTimestamp(batch, 0))
+  const carried = sequences.length === 0 ? step : { ...step, sequences }
   const outcome = yield* Effect.callback<BatchOutcome>((resume) => {
-    const carried = {
-      topicId,
-      partition,
-      timestampType: "create",
-      batch,
-      summary,
-      carried: sequences.length === 0 ? step : { ...step, sequences }
-    } as const
-    buffer.append([carried], ([only]) => resume(Effect.succeed(only!)))
+    const late = { topicId, partition, timestampType: "create", batch, summary, carried } as const
+    buffer.append([late], ([only]) => resume(Effect.succeed(only!)))
   })
   if ("_tag" in outcome) return yield* Effect.fail(outcome)
   if (outcome.result === "accepted" || outcome.result === "notNext") return outcome.result === "accepted"
@@ -216,8 +203,6 @@ const releaseFeed = Effect.fnUntraced(function* (
 /** The scans that the next step continues. A step takes its scan out, so no other step can use it or see it fail. */
 const scans = new WeakMap<PartitionState, OriginalScan>()
 
-const forgetScan = (state: PartitionState): void => void scans.delete(state)
-
 /**
  * Finds the late batches that their producers have also written to this cluster.
  *
@@ -244,7 +229,7 @@ const compareLateBatches = Effect.fnUntraced(function* (
     if (!isHere) unlocated.push(retry)
   }
   const scan = scans.get(state) ?? new OriginalScan(services, state, promoted.copiedOffsets[state.partition] ?? 0)
-  forgetScan(state)
+  scans.delete(state)
   const originals = yield* scan.find(unlocated, { untilMs: (yield* monotonicMs) + mirrorLimits.mirrorCarryMs })
   scans.set(state, scan)
   if (originals === undefined) return undefined

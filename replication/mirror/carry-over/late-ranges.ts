@@ -3,21 +3,19 @@
  * that its feed has stored. Otherwise they are all offsets after the promotion, or after the end of the feed.
  */
 import { Effect } from "effect"
-import { listOffsetsAt } from "#core/client/admin/list-offsets.ts"
-import { effectiveTopicConfig } from "#core/config/topic-config.ts"
 import { logLimits } from "#core/log/limits.ts"
-import { feedProgressOf, progressSince } from "#core/log/features/feeds/feed-progress.ts"
+import { feedProgressOf, type ForeignRange, progressSince } from "#core/log/features/feeds/feed-progress.ts"
 import { type LogState, type PartitionState, type TopicState } from "#core/log/state/log-state.ts"
 import { isMirrored, promotionOf } from "#core/log/features/ownership/topic-ownership.ts"
 import { mirrorLimits } from "../limits.ts"
 import { type Failure } from "../mirror-error.ts"
 import { type OpenMirror } from "../mirror-services.ts"
-import { hasNewId, offsetsByPlace, placeText } from "../mirrored-topic.ts"
-import { awaitCondition } from "../ownership/holds.ts"
+import { effectiveConfigOf, hasNewId } from "../mirrored-topic.ts"
+import { awaitConditionFor } from "../ownership/holds.ts"
 import { promotedOf, type PromotedTopic } from "../promotion/promoted-topics.ts"
-import { findSourceTopics, type SourceTopic } from "../source/source-cluster.ts"
+import { findSourceTopics, type SourceTopic, withSourceOffsets } from "../source/source-cluster.ts"
 import { isSelected } from "../document/topic-patterns.ts"
-import { ALL_BROKERS } from "#core/log/format/resource.ts"
+import { mirrorResource } from "#core/log/features/ownership/reserved-names.ts"
 
 export interface LateRange {
   readonly fromOffset: number
@@ -68,10 +66,7 @@ export const lateRangesOf = (
   if (isMirrored(topic) || isRecreatedHere(promoted, topic)) return []
   const promotion = promotionOf(log, topic)
   const progress = promotion && progressSince(log, promotion, partition)
-  const ranges = (progress?.foreign ?? []).map(({ sourceOffset, count }) => ({
-    fromOffset: sourceOffset,
-    nextOffset: sourceOffset + count
-  }))
+  const ranges = (progress?.foreign ?? []).map(lateRangeOf)
   if (promotion?.isFedBack !== true) {
     ranges.push({ fromOffset: progress?.sourceOffset ?? promoted.copiedOffsets[partition] ?? 0, nextOffset: Infinity })
   }
@@ -86,6 +81,36 @@ export const lateRangesOf = (
 
 export const offsetCountOf = (ranges: ReadonlyArray<LateRange>): number =>
   ranges.reduce((sum, { fromOffset, nextOffset }) => sum + nextOffset - fromOffset, 0)
+
+export const lateRangeOf = ({ sourceOffset, count }: ForeignRange): LateRange => ({
+  fromOffset: sourceOffset,
+  nextOffset: sourceOffset + count
+})
+
+/**
+ * Returns the source offsets whose records a recovery of 0.4.0 has restored beyond the progress of the carry-over, in
+ * ascending order.
+ *
+ * If the segment of an earlier step may be missing, the progress stays before that step. The next carry-over then
+ * fetches the missing records, and skips these ranges. The copies that followed a lost rollback have unknown source
+ * offsets, so nothing is carried over into their topic.
+ */
+export const restoredRangesOf = (
+  log: LogState,
+  mirror: string,
+  { topic, partition }: PartitionState
+): ReadonlyArray<LateRange> =>
+  (restoredNoteOf(log, mirror).get(`${topic.topicId}/${partition}`)?.split(" ") ?? []).map((text) => {
+    const [fromOffset, nextOffset] = text.split("-").map(Number) as [number, number]
+    return { fromOffset, nextOffset }
+  })
+
+export const unknownRangesProblem = (log: LogState, mirror: string, { topicId }: TopicState): string | undefined =>
+  restoredNoteOf(log, mirror).has(topicId)
+    ? "a recovery has restored its records from after a rollback, so the source's offsets do not show which records are late: leave it out with --exclude-topic"
+    : undefined
+
+const restoredNoteOf = (log: LogState, mirror: string) => log.configsOf(mirrorResource(`${mirror}/restored`))
 
 export const findLatePartitions = Effect.fnUntraced(function* (
   { log, source, document }: OpenMirror,
@@ -103,26 +128,21 @@ export const findLatePartitions = Effect.fnUntraced(function* (
     const states = problem === undefined ? topic.partitions.slice(0, found.partitions) : []
     return states.map((state) => ({ promoted, state, topic: found.name, partition: state.partition }))
   })
-  const found = yield* listOffsetsAt(source, places, "latest", mirrorLimits.mirrorQueryMs)
-  const ends = offsetsByPlace(found)
-  const all = places.map((place) => ({ ...place, endOffset: ends.get(placeText(place))! }))
-  const unchecked = () => all.filter(({ state, endOffset }) => !isChecked(log.state, state, endOffset))
-  yield* Effect.timeoutOption(
-    awaitCondition(() => unchecked().length === 0),
-    mirrorLimits.mirrorQueryMs
-  )
+  const all = yield* withSourceOffsets(source, places, "latest")
+  const unchecked = () => all.filter(({ state, offset }) => !isChecked(log.state, state, offset))
+  yield* awaitConditionFor(() => unchecked().length === 0, mirrorLimits.mirrorQueryMs)
   for (const { promoted, partition } of unchecked()) {
     problems.push(
       `${promoted.topic}/${partition}: the reverse feed has not checked the source's last records: see \`meridian mirror status ${document.name}\``
     )
   }
   const late = all.flatMap((each) => {
-    const offsets = offsetCountOf(lateRangesOf(log.state, each, { fromOffset: 0, nextOffset: each.endOffset }))
+    const offsets = offsetCountOf(lateRangesOf(log.state, each, { fromOffset: 0, nextOffset: each.offset }))
     const isStopped = (feedProgressOf(log.state, each.state)?.foreign.length ?? 0) > 0
     return offsets > 0 || isStopped ? [{ ...each, offsets }] : []
   })
   return {
-    partitions: late.map(({ state: { topic }, partition, offsets, endOffset }) => {
+    partitions: late.map(({ state: { topic }, partition, offsets, offset: endOffset }) => {
       return { topic: topic.name, topicId: topic.topicId, partition, offsets, endOffset }
     }),
     problems: problems.slice(0, mirrorLimits.mirrorProblemsShown),
@@ -161,7 +181,7 @@ const warningsOf = (log: LogState, { promoted, state }: PromotedPartition): Read
   const { topic, partition } = state
   const isFirstStep = log.offsetMaps.get(topic.topicId, partition).carriedOffset === 0
   return [
-    ...(effectiveTopicConfig(topic.configs, log.configsOf(ALL_BROKERS)).isCompacted
+    ...(effectiveConfigOf(log, topic).isCompacted
       ? [`topic ${topic.name} is compacted, so a late record replaces a newer value that its key has here`]
       : []),
     ...(isFirstStep && (promoted.aborted[partition] ?? 0) > 0

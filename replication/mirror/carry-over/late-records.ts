@@ -21,8 +21,10 @@ import { isRetriedHere } from "../forward/switched-producers.ts"
 import { hasAccepted } from "../forward/write-rules.ts"
 import { mirrorLimits } from "../limits.ts"
 import { clientProducerIdOf, isFedBatch, isForwardedBatch, untranslatedIdOf } from "../source/source-producer-ids.ts"
+import { type LateRange } from "./late-ranges.ts"
 import { type ForwardedBatch } from "#core/segment/run-summary.ts"
 import { mayHaveRetried } from "#core/log/features/offset-maps/carry-over.ts"
+import { sumOf } from "#core/model/collections/sum-of.ts"
 
 const MIRROR_HEADER = "meridian.mirror"
 const SOURCE_OFFSET_HEADER = "meridian.source.offset"
@@ -55,11 +57,7 @@ export interface Destination {
 }
 
 /** Takes the records of the range from committed batches, until the new batch is full. Throws RecordError. */
-export const buildLateBatch = (
-  to: Destination,
-  batches: Buffer,
-  range: { readonly fromOffset: number; readonly nextOffset: number }
-): LateBatch => {
+export const buildLateBatch = (to: Destination, batches: Buffer, range: LateRange): LateBatch => {
   const records: Array<NewRecord> = []
   const skipped = { retried: 0, unacknowledged: 0 }
   const cursor = new RecordCursor()
@@ -180,7 +178,7 @@ const markedRecordOf = (cursor: RecordCursor, mirror: string): NewRecord => ({
 const FRAMING_BYTES = 32
 
 const bytesOf = ({ key, value, headers = [] }: NewRecord): number =>
-  headers.reduce(
-    (bytes, header) => bytes + FRAMING_BYTES + Buffer.byteLength(header.key) + (header.value?.length ?? 0),
-    FRAMING_BYTES + (key?.length ?? 0) + (value?.length ?? 0)
-  )
+  FRAMING_BYTES +
+  (key?.length ?? 0) +
+  (value?.length ?? 0) +
+  sumOf(headers, (header) => FRAMING_BYTES + Buffer.byteLength(header.key) + (header.value?.length ?? 0))

@@ -15,8 +15,7 @@ import { listOffsetsAt } from "#core/client/admin/list-offsets.ts"
 import { type LogState, type PartitionState } from "#core/log/state/log-state.ts"
 import { uncarriedOf } from "#replication/mirror/reverse/stored-progress.ts"
 import { withProducers } from "../source/batch-sample.ts"
-import { type LateRange, offsetCountOf } from "./late-ranges.ts"
-import { mergeRanges, restoredRangesOf } from "./restored-ranges.ts"
+import { type LateRange, lateRangeOf, offsetCountOf, restoredRangesOf } from "./late-ranges.ts"
 import { type LateSample, NO_SAMPLE, sampleLateBatches } from "./late-sample.ts"
 import { mirrorLimits } from "../limits.ts"
 import { type LateWrite } from "../status/mirror-report.ts"
@@ -73,11 +72,7 @@ export const findLateWrites = Effect.fnUntraced(function* (
     const checkedOffset = Math.max(progress?.sourceOffset ?? sourceOffsets[place.partition] ?? 0, carriedOffset)
     const uncarried = uncarriedOf(progress?.foreign ?? [], carriedOffset)
     const fromOffset = uncarried[0]?.sourceOffset ?? checkedOffset
-    const foreign = uncarried.map(({ sourceOffset, count }) => ({
-      fromOffset: sourceOffset,
-      nextOffset: sourceOffset + count
-    }))
-    const counts = { records: countWithout(foreign, restored), commits: 0 }
+    const counts = { records: countWithout(uncarried.map(lateRangeOf), restored), commits: 0 }
     const first = { ...place, ...counts, producerIds: [], fromOffset, nextOffset: checkedOffset }
     const last = known.get(placeText(place))
     return nextOffset > fromOffset
@@ -128,6 +123,17 @@ const withSample = (
 
 const countWithout = (ranges: ReadonlyArray<LateRange>, omitted: ReadonlyArray<LateRange>): number =>
   offsetCountOf(mergeRanges([...ranges, ...omitted])) - offsetCountOf(mergeRanges(omitted))
+
+/** Sorts the ranges, and joins those that overlap or are adjacent. */
+const mergeRanges = (ranges: ReadonlyArray<LateRange>): ReadonlyArray<LateRange> => {
+  const merged: Array<LateRange> = []
+  for (const range of ranges.toSorted((left, right) => left.fromOffset - right.fromOffset)) {
+    const last = merged.at(-1)
+    if (last === undefined || last.nextOffset < range.fromOffset) merged.push(range)
+    else merged[merged.length - 1] = { ...last, nextOffset: Math.max(last.nextOffset, range.nextOffset) }
+  }
+  return merged
+}
 
 const carriedOffsetOf = (log: LogState, state: PartitionState | undefined): number =>
   state === undefined ? 0 : log.offsetMaps.get(state.topic.topicId, state.partition).carriedOffset

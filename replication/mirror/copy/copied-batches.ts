@@ -12,7 +12,7 @@ import * as batchHeader from "#core/records/batch-header.ts"
 import { buildMarker, markerOf } from "#core/records/transaction-marker.ts"
 import { buildEmptyBatch } from "#core/records/build-batch.ts"
 import { type SegmentBatch } from "#core/segment/segment-builder.ts"
-import { type TransactionStep } from "#core/segment/run-summary.ts"
+import { type BatchSummary, type TransactionStep } from "#core/segment/run-summary.ts"
 import { type PartitionState } from "#core/log/state/log-state.ts"
 
 export interface CopyPlace {
@@ -78,27 +78,20 @@ export const buildCopy = ({ topicId, partition, expectedOffset }: CopyPlace, bat
     transactions.push({ kind, producerId, offset: baseOffset })
     open.delete(producerId)
   })
-  const summary = {
-    offsetCount: nextOffset - expectedOffset,
-    maxTimestampMs: storedTimestampOf(maxTimestampMs),
-    producerId: -1,
-    producerEpoch: -1,
-    baseSequence: -1
-  }
+  const summary = anonymousSummaryOf(nextOffset - expectedOffset, maxTimestampMs)
   const copied = { expectedOffset, transactions }
-  return {
-    batch: {
-      topicId,
-      partition,
-      timestampType: "create",
-      batch: batches,
-      crc: deriveCrcOfBatches(batches),
-      summary,
-      copied
-    },
-    nextOffset
-  }
+  const crc = deriveCrcOfBatches(batches)
+  return { batch: { topicId, partition, timestampType: "create", batch: batches, crc, summary, copied }, nextOffset }
 }
+
+/** Returns the summary of records that the log attributes to no producer. */
+export const anonymousSummaryOf = (offsetCount: number, maxTimestampMs: number): BatchSummary => ({
+  offsetCount,
+  maxTimestampMs: storedTimestampOf(maxTimestampMs),
+  producerId: -1,
+  producerEpoch: -1,
+  baseSequence: -1
+})
 
 /**
  * Builds a filler that occupies the offsets up to `nextOffset`, whose records the source has deleted. Without the
@@ -130,7 +123,7 @@ export const buildAborts = (state: PartitionState, timestampMs: number): Segment
 }
 
 /** Builds consecutive markers that abort the transactions of these producers. */
-export const abortMarkers = (
+const abortMarkers = (
   producers: ReadonlyArray<number>,
   { baseOffset, timestampMs }: { readonly baseOffset: number; readonly timestampMs: number }
 ): Buffer =>

@@ -5,7 +5,7 @@
  * harmless if two agents copy the same partition (partition-copier.ts). Each partition's log start offset follows the
  * source's, because some applications delete old records by advancing that offset.
  */
-import { Effect, type Scope } from "effect"
+import { Effect } from "effect"
 import { chunksOf } from "effect/Array"
 import { clientLimits } from "#core/client/limits.ts"
 import { type PartitionPlace } from "#core/client/admin/list-offsets.ts"
@@ -23,13 +23,12 @@ import { makeByteLimit } from "./byte-limit.ts"
 import { makeChangeTask } from "../config-watch.ts"
 import { mirrorLimits } from "../limits.ts"
 import { type Failure, failureText } from "../mirror-error.ts"
-import { type MirrorReport } from "../status/mirror-report.ts"
 import { type OpenMirror } from "../mirror-services.ts"
 import { copiersOf, isSealed, placeText, sourcePlaceOf, startOffsetsOf } from "../mirrored-topic.ts"
 import { topicsOfMirror } from "../mirrors-in-log.ts"
 import { RestrictionWatch } from "../sync/source-restrictions.ts"
 import { DirectLoads } from "../throughput/direct-loads.ts"
-import { MissedNotes } from "./missed-notes.ts"
+import { makeMissedNoter } from "./missed-notes.ts"
 import {
   confirmStart,
   type Follower,
@@ -49,13 +48,6 @@ import {
 import { allOf, isMirrorTopic } from "../precondition.ts"
 import { shiftEnds, shiftFetched, shiftProblem } from "./shifted-source.ts"
 
-export interface MirrorWorker {
-  /** Runs forever, unless it hits a defect. */
-  readonly run: Effect.Effect<never>
-  readonly report: () => Pick<MirrorReport, "partitions" | "bytesCopied" | "problem">
-  readonly directLoads: () => CopiedLoads
-}
-
 /** The producers that write to this agent's partitions at the source. */
 export interface CopiedLoads extends ReturnType<DirectLoads["read"]> {
   /** For each topic, the number of partitions that the loads cover. */
@@ -69,9 +61,8 @@ interface Worker extends Following {
   assignedBy: string
 }
 
-export const makeWorker = Effect.fnUntraced(function* (
-  mirror: OpenMirror
-): Effect.fn.Return<MirrorWorker, never, Scope.Scope> {
+/** The worker's `run` never ends, unless it hits a defect. */
+export const makeWorker = Effect.fnUntraced(function* (mirror: OpenMirror) {
   const { log, document, clock } = mirror
   const followers = new Map<string, Follower>()
   const retries = new LastingRetries()
@@ -103,7 +94,7 @@ export const makeWorker = Effect.fnUntraced(function* (
     reader,
     followers,
     limit: yield* makeByteLimit(mirror, (effect) => bytesCopiedByOthers(worker, effect)),
-    missed: new MissedNotes(log, document.name),
+    noteMissed: makeMissedNoter(log, document.name),
     loads: new DirectLoads(log.state),
     restrictions: new RestrictionWatch(mirror),
     bytesCopied: 0,
@@ -124,15 +115,12 @@ export const makeWorker = Effect.fnUntraced(function* (
 const makeTasks = Effect.fnUntraced(function* (worker: Worker) {
   const { mirrorWorkCheckMs, mirrorSourceCheckMs, mirrorQueryMs } = mirrorLimits
   const probe = Effect.suspend(() => probeEnds(worker, worker.followers.values()))
+  const refresh = Effect.ignore(worker.restrictions.refresh)
   return [
     // Errors of `check` are ignored, because its next execution repeats the work.
     runUntilDefect(yield* makeChangeTask(worker.log, Effect.ignore(check(worker)))),
     runUntilDefect({ work: probe, pauseMs: mirrorWorkCheckMs, pausesFirst: true }),
-    runUntilDefect({
-      work: Effect.ignore(worker.restrictions.refresh),
-      pauseMs: mirrorSourceCheckMs,
-      pausesFirst: true
-    }),
+    runUntilDefect({ work: refresh, pauseMs: mirrorSourceCheckMs, pausesFirst: true }),
     runUntilDefect({
       work: confirmStarts(worker),
       pauseMs: (_passMs, _result, failures) => mirrorWorkCheckMs + (failures === 0 ? 0 : mirrorQueryMs),

@@ -6,54 +6,40 @@
  * therefore written together.
  */
 import { Effect, Semaphore } from "effect"
-import { type Cluster } from "#core/client/cluster.ts"
-import { fetchFirstTimestamp, type PartitionPlace } from "#core/client/admin/list-offsets.ts"
-import { effectiveTopicConfig } from "#core/config/topic-config.ts"
+import { fetchFirstTimestamp } from "#core/client/admin/list-offsets.ts"
 import { type CommitLog } from "#core/log/commit-log.ts"
-import { type TopicState } from "#core/log/state/log-state.ts"
+import { type PartitionState } from "#core/log/state/log-state.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import { mirrorLimits } from "../limits.ts"
 import { type MissedKind, type MissedRange, missedConfigs, missedIn, withMissed } from "./missed-offsets.ts"
 import { missedResource } from "../mirrors-in-log.ts"
 import { changeConfigsWhile, isAnyMirrored } from "../precondition.ts"
-import { ALL_BROKERS } from "#core/log/format/resource.ts"
+import { type OpenMirror } from "../mirror-services.ts"
+import { effectiveConfigOf, sourcePlaceOf } from "../mirrored-topic.ts"
 
-type Log = Pick<CommitLog["Service"], "state" | "submit" | "databaseMs">
+/** Returns true if the log now contains the range, or no longer needs it. */
+export type NoteMissed = (range: MissedRange) => Effect.Effect<boolean>
 
-export class MissedNotes {
-  readonly #log: CommitLog["Service"]
-  readonly #mirror: string
-  readonly #waiting = new Set<MissedRange>()
-  readonly #oneAtATime = Semaphore.makeUnsafe(1)
-
-  constructor(log: CommitLog["Service"], mirror: string) {
-    this.#log = log
-    this.#mirror = mirror
-  }
-
-  /** Returns true if the log now contains the range, or no longer needs it. */
-  note(range: MissedRange): Effect.Effect<boolean> {
-    return Effect.suspend(() => {
-      this.#waiting.add(range)
-      return this.#oneAtATime.withPermits(1)(Effect.suspend(() => this.#write(range)))
-    }).pipe(Effect.ensuring(Effect.sync(() => this.#waiting.delete(range))))
-  }
-
-  #write(range: MissedRange): Effect.Effect<boolean> {
+export const makeMissedNoter = (log: CommitLog["Service"], mirror: string): NoteMissed => {
+  const waiting = new Set<MissedRange>()
+  const oneAtATime = Semaphore.makeUnsafe(1)
+  const write: NoteMissed = Effect.fnUntraced(function* (range) {
     // Another call has already written this range to the log together with its own.
-    if (!this.#waiting.has(range)) return Effect.succeed(true)
-    const found = [...this.#waiting]
-    const isThere = (topicId: string) => this.#log.state.topicById(topicId) !== undefined
+    if (!waiting.has(range)) return true
+    const found = [...waiting]
+    const isThere = (topicId: string) => log.state.topicById(topicId) !== undefined
     const isDue = isAnyMirrored(found.map(({ topicId }) => topicId))
-    const changed = changeConfigsWhile(this.#log, isDue, missedResource(this.#mirror), (current) =>
+    const { errorCode } = yield* changeConfigsWhile(log, isDue, missedResource(mirror), (current) =>
       missedConfigs(withMissed(missedIn(current), found, isThere))
     )
-    return Effect.map(changed, ({ errorCode }) => {
-      const isDone = errorCode === errorCodes.NONE
-      if (isDone) for (const each of found) this.#waiting.delete(each)
-      return isDone
-    })
-  }
+    if (errorCode === errorCodes.NONE) for (const each of found) waiting.delete(each)
+    return errorCode === errorCodes.NONE
+  })
+  return (range) =>
+    Effect.suspend(() => {
+      waiting.add(range)
+      return oneAtATime.withPermit(write(range))
+    }).pipe(Effect.ensuring(Effect.sync(() => waiting.delete(range))))
 }
 
 /**
@@ -61,15 +47,10 @@ export class MissedNotes {
  * deleted records are at least as old as the first record that the source still has. If the source has no record, or
  * that record's time is unknown, the deleted records may have been recent, so they are `lost`.
  */
-export const classifyMissed = (
-  log: Log,
-  source: Cluster,
-  { configs, ...place }: Pick<TopicState, "configs"> & PartitionPlace
-): Effect.Effect<MissedKind> => {
-  const defaults = log.state.configsOf(ALL_BROKERS)
-  const { isDeletedFrom, retentionMs } = effectiveTopicConfig(configs, defaults)
+export const classifyMissed = ({ log, source }: OpenMirror, state: PartitionState): Effect.Effect<MissedKind> => {
+  const { isDeletedFrom, retentionMs } = effectiveConfigOf(log.state, state.topic)
   if (!isDeletedFrom || retentionMs < 0) return Effect.succeed("lost")
-  return Effect.match(fetchFirstTimestamp(source, place, mirrorLimits.mirrorQueryMs), {
+  return Effect.match(fetchFirstTimestamp(source, sourcePlaceOf(state), mirrorLimits.mirrorQueryMs), {
     onFailure: () => "lost",
     onSuccess: (timeMs) => (timeMs !== undefined && timeMs < log.databaseMs() - retentionMs ? "expired" : "lost")
   })

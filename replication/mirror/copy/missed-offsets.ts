@@ -47,15 +47,12 @@ export const missedIn = (configs: Configs): Missed => ({
 })
 
 export const missedConfigs = ({ ranges, others }: Missed): Configs => {
-  const written = KINDS.map((kind) => {
-    const some = ranges.filter((range) => range.kind === kind)
-    const values = some.map(({ topicId, partition, fromOffset, nextOffset }): Written => {
-      return [topicId, partition, fromOffset, nextOffset]
-    })
-    return [kind, values] as const
-  }).filter(([, values]) => values.length > 0)
-  const sums = others.lost + others.expired > 0 ? [[OTHERS, others] as const] : []
-  return new Map([...written, ...sums].map(([name, value]) => [name, JSON.stringify(value)]))
+  const configs = new Map<string, string>()
+  for (const [kind, some] of Map.groupBy(ranges, (range) => range.kind)) {
+    const written = some.map((each): Written => [each.topicId, each.partition, each.fromOffset, each.nextOffset])
+    configs.set(kind, JSON.stringify(written))
+  }
+  return others.lost + others.expired > 0 ? configs.set(OTHERS, JSON.stringify(others)) : configs
 }
 
 /** Adds the ranges in `found`. Ranges of topics for which `isThere` is false are dropped. */
@@ -69,10 +66,7 @@ export const withMissed = (
   const excess = Math.max(0, all.length - mirrorLimits.mirrorMissedRangesKept)
   // Expired ranges are dropped first, because exact offsets matter most for lost records.
   const forgotten = new Set([...all.filter(isExpired), ...all.filter((range) => !isExpired(range))].slice(0, excess))
-  return {
-    ranges: all.filter((range) => !forgotten.has(range)),
-    others: sumsOf({ ranges: [...forgotten], others })
-  }
+  return { ranges: all.filter((range) => !forgotten.has(range)), others: sumsOf({ ranges: [...forgotten], others }) }
 }
 
 export const sumsOf = ({ ranges, others }: Missed): MissedSums => {
@@ -89,10 +83,7 @@ const isExpired = ({ kind }: MissedRange): boolean => kind === "expired"
  */
 const joined = (ranges: ReadonlyArray<MissedRange>, range: MissedRange): Array<MissedRange> => {
   const same = ranges.filter((each) => each.topicId === range.topicId && each.partition === range.partition)
-  const last = same.reduce<MissedRange | undefined>(
-    (found, each) => (found === undefined || each.nextOffset > found.nextOffset ? each : found),
-    undefined
-  )
+  const [last] = same.toSorted((left, right) => right.nextOffset - left.nextOffset)
   const fromOffset = Math.max(range.fromOffset, last?.nextOffset ?? 0)
   if (fromOffset >= range.nextOffset) return [...ranges]
   if (last?.nextOffset !== fromOffset || last.kind !== range.kind) return [...ranges, { ...range, fromOffset }]

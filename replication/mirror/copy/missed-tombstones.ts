@@ -9,7 +9,6 @@
  */
 import { Effect } from "effect"
 import { type Fetched } from "#core/client/reading/reader.ts"
-import { effectiveTopicConfig } from "#core/config/topic-config.ts"
 import { type PartitionState, type TopicState } from "#core/log/state/log-state.ts"
 import { linkOf } from "#core/log/features/ownership/topic-ownership.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
@@ -18,7 +17,7 @@ import { type MirrorServices, type OpenMirror } from "../mirror-services.ts"
 import { updateLinks } from "../ownership/topic-changes.ts"
 import { isIncluded } from "../document/topic-patterns.ts"
 import { loadRunAt } from "../verify/verify.ts"
-import { ALL_BROKERS } from "#core/log/format/resource.ts"
+import { effectiveConfigOf } from "../mirrored-topic.ts"
 
 export const isUnverified = (topic: TopicState): boolean =>
   linkOf(topic)?.unverifiedEnds.some((offset) => offset > 0) === true
@@ -81,9 +80,9 @@ const RETENTION = "delete.retention.ms"
  * Returns the source's `delete.retention.ms`. Returns 0 if the mirror does not copy that config, because the source's
  * value is then unknown.
  */
-const sourceTombstoneRetentionOf = ({ document, log }: OpenMirror, { configs }: TopicState): number =>
+const sourceTombstoneRetentionOf = ({ document, log }: OpenMirror, topic: TopicState): number =>
   document.settings?.[RETENTION] === undefined && isIncluded(document.followSettings, RETENTION)
-    ? effectiveTopicConfig(configs, log.state.configsOf(ALL_BROKERS)).compaction.deleteRetentionMs
+    ? effectiveConfigOf(log.state, topic).compaction.deleteRetentionMs
     : 0
 
 const changeUnverifiedEnd = (

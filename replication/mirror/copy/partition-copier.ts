@@ -99,8 +99,7 @@ export class PartitionCopier {
   }
 
   #build(batches: Buffer): Copy {
-    const copy = buildCopy(this.#place(), batches)
-    return withForwardedBatches(copy, this.#logState, termOf(this.state.topic))
+    return withForwardedBatches(buildCopy(this.#place(), batches), this.#logState, termOf(this.state.topic))
   }
 
   #place() {

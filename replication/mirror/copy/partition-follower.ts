@@ -17,7 +17,7 @@
  * - A topic is marked as transactional before the first batch of a transaction is written.
  */
 import { Effect } from "effect"
-import { listOffsetsAt, type PartitionPlace } from "#core/client/admin/list-offsets.ts"
+import { type PartitionPlace } from "#core/client/admin/list-offsets.ts"
 import { type Fetched, type PartitionEnds, type PartitionProblem, type Reader } from "#core/client/reading/reader.ts"
 import { type PartitionState, type TopicState } from "#core/log/state/log-state.ts"
 import { isMirrored, shiftOf, termOf, termStartOf } from "#core/log/features/ownership/topic-ownership.ts"
@@ -28,8 +28,8 @@ import { monotonicMsOf } from "#core/runtime/monotonic.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
 import { type ByteLimit } from "./byte-limit.ts"
 import { hasTransactions, splitBatches } from "./copied-batches.ts"
-import { LostFeeds } from "../forward/lost-feeds.ts"
-import { RepeatedWrites } from "../forward/repeated-writes.ts"
+import { findStaleOfLostTerms, LostFeeds } from "../forward/lost-feeds.ts"
+import { type BatchesInFlight, findRepeatedWrites, forgetCommitted } from "../forward/repeated-writes.ts"
 import { findStaleWrites, replaceStaleWrites } from "../forward/stale-writes.ts"
 import { mirrorLimits } from "../limits.ts"
 import { type Failure, MirrorError } from "../mirror-error.ts"
@@ -42,11 +42,10 @@ import {
   isRecreated,
   isSealed,
   isTransactional,
-  placeText,
   sourceNameOf,
   sourcePlaceOf
 } from "../mirrored-topic.ts"
-import { classifyMissed, type MissedNotes } from "./missed-notes.ts"
+import { classifyMissed, type NoteMissed } from "./missed-notes.ts"
 import { markIfTombstonesMissed, missedTombstonesText, unverifiedEndOf } from "./missed-tombstones.ts"
 import { PartitionCopier } from "./partition-copier.ts"
 import { PartitionLag } from "../status/partition-lag.ts"
@@ -63,12 +62,13 @@ import {
 import { updateLinks } from "../ownership/topic-changes.ts"
 import { type RestrictionWatch } from "../sync/source-restrictions.ts"
 import { compareRange } from "../verify/verify.ts"
+import { withSourceOffsets } from "../source/source-cluster.ts"
 
 /** The state that all followers of one mirror share on an agent. */
 export interface Following extends OpenMirror {
   readonly reader: Reader
   readonly limit: ByteLimit
-  readonly missed: MissedNotes
+  readonly noteMissed: NoteMissed
   readonly loads: DirectLoads
   readonly restrictions: RestrictionWatch
   bytesCopied: number
@@ -85,7 +85,7 @@ export interface Follower {
   readonly copier: PartitionCopier
   readonly lag: PartitionLag
   readonly direct: DirectProducers
-  readonly repeated: RepeatedWrites
+  readonly inFlight: BatchesInFlight
   readonly lostFeeds: LostFeeds
   isReading: boolean
   /** The time at which reading may restart, or undefined if the backoff has not been computed yet. */
@@ -123,15 +123,15 @@ export const newFollower = (following: Following, state: PartitionState, startOf
       if (follower.lag.waitedMs(nowMs) > mirrorLimits.mirrorMeteredLagMs)
         following.loads.noteBehind(state.topic.name, nowMs)
       else if (nextOffset > follower.lag.backlogEnd) following.loads.add(state, batch, nowMs)
-      follower.repeated.trim()
+      forgetCommitted(follower.inFlight, state)
       follower.failures = 0
       if (follower.isReading) follower.problem = undefined
       following.bytesCopied += batch.length
     }),
     lag: new PartitionLag(),
     direct: new DirectProducers(following.log.state, shiftOf(state)),
-    repeated: new RepeatedWrites(state),
-    lostFeeds: new LostFeeds(state),
+    inFlight: new Map(),
+    lostFeeds: new LostFeeds(),
     isReading: false,
     retryAtMs: 0,
     failures: 0,
@@ -245,21 +245,21 @@ export const handleFetched = Effect.fnUntraced(function* (
 /** Records the offsets of stale writes in the log (forward/stale-writes.ts), and returns what remains to be copied. */
 const omitStaleWrites = Effect.fnUntraced(function* (
   following: Following,
-  { state, place, term, repeated, lostFeeds }: Follower,
+  { state, place, term, inFlight, lostFeeds }: Follower,
   fetched: Fetched
 ): Effect.fn.Return<Fetched, Failure> {
-  const [{ log, missed, document }, { topic, partition }] = [following, state]
+  const [{ log, noteMissed, document }, { topic, partition }] = [following, state]
   const ofEarlierTerms = term === 0 ? [] : findStaleWrites(log.state, state, term, fetched.batches)
-  const ofLostTerms = yield* lostFeeds.findStale(following, replaceStaleWrites(fetched.batches, ofEarlierTerms))
-  const found = [...ofEarlierTerms, ...ofLostTerms]
+  const others = replaceStaleWrites(fetched.batches, ofEarlierTerms)
+  const found = [...ofEarlierTerms, ...(yield* findStaleOfLostTerms(following, state, lostFeeds, others))]
   // Another mirror of the same source topic may still be in an earlier term, and its writes are acknowledged.
   const isSibling = (other: TopicState): boolean =>
     other !== topic && isMirrored(other) && sourceNameOf(other) === place.topic
   const stale = found.length === 0 || log.state.topics().some(isSibling) ? [] : found
   if (document.forward === true)
-    stale.push(...(yield* repeated.find(following, replaceStaleWrites(fetched.batches, stale))))
+    stale.push(...(yield* findRepeatedWrites(following, state, inFlight, replaceStaleWrites(fetched.batches, stale))))
   for (const { offset: fromOffset, endOffset: nextOffset } of stale) {
-    if (!(yield* missed.note({ topicId: topic.topicId, partition, fromOffset, nextOffset, kind: "stale" }))) {
+    if (!(yield* noteMissed({ topicId: topic.topicId, partition, fromOffset, nextOffset, kind: "stale" }))) {
       return yield* new MirrorError({ message: "the offsets of a stale write could not be recorded in the commit log" })
     }
     yield* logEvent("mirror.stale_write_omitted", { mirror: document.name, ...place, fromOffset, nextOffset })
@@ -362,16 +362,16 @@ const mark = ({ log }: Following, { state, term }: Follower, as: "diverged" | "c
  * mirror partition.
  */
 const skipDeleted = Effect.fnUntraced(function* (following: Following, follower: Follower, nextOffset: number) {
-  const { log, source, missed, document } = following
+  const { log, noteMissed, document } = following
   const { copier, state, place } = follower
   yield* copier.settled
   yield* log.ownBarrier
   const fromOffset = copier.nextOffset
   // `isSettled` must be true, so that the lost range and the transactions that are open before it are known exactly.
   if (copier.isSettled && fromOffset < nextOffset) {
-    const { topicId, configs } = state.topic
-    const kind = yield* classifyMissed(log, source, { ...place, configs })
-    if (!(yield* missed.note({ topicId, partition: state.partition, fromOffset, nextOffset, kind }))) {
+    const { topicId } = state.topic
+    const kind = yield* classifyMissed(following, state)
+    if (!(yield* noteMissed({ topicId, partition: state.partition, fromOffset, nextOffset, kind }))) {
       return yield* new MirrorError({
         message: "the source has deleted records, and their offsets could not be recorded in the commit log"
       })
@@ -407,12 +407,9 @@ export const probeEnds = (following: Following, followers: Iterable<Follower>): 
   const silent = [...followers].filter((each) => updateContact(following, each) >= mirrorEndProbeMs && each.isReading)
   const byLeader = Map.groupBy(silent, ({ place }) => source.view()?.topics.get(place.topic)?.leaders[place.partition])
   const probe = Effect.fnUntraced(function* (some: ReadonlyArray<Follower>) {
-    const byPlace = new Map(some.map((follower) => [placeText(follower.place), follower]))
-    const places = some.map(({ place }) => place)
-    for (const end of yield* listOffsetsAt(source, places, "latest", mirrorEndProbeMs)) {
-      const follower = byPlace.get(placeText(end))
-      if (follower === undefined) continue
-      follower.lag.sourceReached(end.offset + follower.shift, log.databaseMs())
+    const places = some.map((follower) => ({ ...follower.place, follower }))
+    for (const { follower, offset } of yield* withSourceOffsets(source, places, "latest", mirrorEndProbeMs)) {
+      follower.lag.sourceReached(offset + follower.shift, log.databaseMs())
       follower.contactAtMs = monotonicMsOf(clock)
     }
   })

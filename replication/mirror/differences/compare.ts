@@ -31,7 +31,13 @@ import { changeConfigsWhile, isRunning } from "../precondition.ts"
 import { isRefusal } from "../shares/group-round.ts"
 import { readSourceConfigs } from "../source/source-cluster.ts"
 import { carriedGroupConfigs, carriedTopicConfigs, type NotCarried } from "../sync/carried-configs.ts"
-import { addedQuotasOf, carriedQuotas, quotaEntityText, readSourceQuotas } from "../sync/mirror-quotas.ts"
+import {
+  addedQuotasOf,
+  carriedQuotas,
+  quotaEntityText,
+  type QuotaNotCarried,
+  readSourceQuotas
+} from "../sync/mirror-quotas.ts"
 import { adoptedConfigs, compareBroker, compareFeatures } from "./compare-brokers.ts"
 import { type Difference } from "./difference-document.ts"
 import { differencesOf, type Occurrence, valueText } from "./difference.ts"
@@ -203,19 +209,16 @@ const ofQuotas = ({ document, source, state }: Compared): Occurrences =>
         affected: truncate(quotaEntityText(entity)),
         fix: `meridian quotas remove ${entityFlags(entity)} ${key}`
       })),
-      ...carriedQuotas(document, all, state).notCarried.map(
-        ({ entity, name, value, reason, isEnforceable }): Occurrence => {
-          const fix = document.quotas
-            ? alterCommand(`quotas set ${entityFlags(entity)}`, name, value)
-            : "add `quotas: {}` to the mirror file"
-          return {
-            kind: "quota",
-            subject: name,
-            description: `the quota ${truncate(name)} is not copied: ${reason}`,
-            affected: truncate(quotaEntityText(entity)),
-            fix: isEnforceable ? fix : undefined
-          }
-        }
-      )
+      ...carriedQuotas(document, all, state).notCarried.map((left) => uncopiedQuotaOf(document, left))
     ])
   )
+
+const uncopiedQuotaOf = ({ quotas }: MirrorDocument, left: QuotaNotCarried): Occurrence => {
+  const { entity, name, value, reason, isEnforceable } = left
+  const fix = quotas
+    ? alterCommand(`quotas set ${entityFlags(entity)}`, name, value)
+    : "add `quotas: {}` to the mirror file"
+  const description = `the quota ${truncate(name)} is not copied: ${reason}`
+  const affected = truncate(quotaEntityText(entity))
+  return { kind: "quota", subject: name, description, affected, fix: isEnforceable ? fix : undefined }
+}

@@ -29,17 +29,17 @@ export const differencesOf = (
   Array.from(
     Map.groupBy(occurrences, ({ kind, subject }) => `${kind}/${truncate(subject)}`),
     ([name, some]): Difference => {
-      const distinct = (
-        of: (each: Occurrence) => string | ReadonlyArray<string> | undefined
-      ): ReadonlyArray<string> => [...new Set(some.flatMap((each) => of(each) ?? []))]
-      const topics = distinct((each) => each.topics)
+      const distinct = (field: "topics" | "description" | "affected" | "fix") => [
+        ...new Set(some.flatMap((each) => each[field] ?? []))
+      ]
+      const topics = distinct("topics")
       const isOfSome = some.every((each) => each.topics) && topics.length <= mirrorLimits.mirrorDifferenceTopicsMax
       const shown = (texts: ReadonlyArray<string>) => texts.slice(0, mirrorLimits.mirrorNamesShown)
       return {
         name,
-        description: shown(distinct((each) => each.description)).join("; "),
-        affected: namesText(distinct((each) => each.affected)),
-        fixes: shown(distinct((each) => each.fix)),
+        description: shown(distinct("description")).join("; "),
+        affected: namesText(distinct("affected")),
+        fixes: shown(distinct("fix")),
         ...(isOfSome && { topics }),
         isAccepted: accepted.includes(name)
       }

@@ -1,12 +1,11 @@
 /** The steps by which `mirror apply` replaces the stored document: its source, its write forwarding, and the document itself. */
 import { Effect } from "effect"
 import { invalid } from "#core/server/cluster-commands.ts"
-import { changeConfigs } from "#core/log/change-configs.ts"
 import { type LogState } from "#core/log/state/log-state.ts"
 import { UUID_ZERO } from "#core/model/uuid.ts"
 import { isMirrored } from "#core/log/features/ownership/topic-ownership.ts"
 import { type MirrorDocument } from "./mirror-document.ts"
-import { type Failure, MirrorError, requireDone } from "../mirror-error.ts"
+import { type Failure, MirrorError } from "../mirror-error.ts"
 import { type MirrorServices, type OpenMirror } from "../mirror-services.ts"
 import {
   clusterIdIn,
@@ -16,6 +15,7 @@ import {
   mirrorTopicsBySource,
   pauseIn,
   sourceClusterIdOf,
+  storedDocumentOf,
   topicsOfMirror,
   withClusterId,
   withForwardMark
@@ -29,6 +29,7 @@ import { updateLinks } from "../ownership/topic-changes.ts"
 import { type CollectedReports } from "../status/collected-reports.ts"
 import { mirrorLimits } from "../limits.ts"
 import { type SourcePreview } from "./preview.ts"
+import { storeConfigs } from "../precondition.ts"
 
 interface SourceChange {
   /** The stored cluster id on which the decision is based. */
@@ -101,13 +102,12 @@ export const storeDocument = Effect.fnUntraced(function* (
   { source, placement }: Checked
 ): Effect.fn.Return<void, Failure> {
   const resource = mirrorResource(document.name)
-  const outcome = yield* changeConfigs({ log }, resource, (current) =>
+  yield* storeConfigs({ log }, resource, (current) =>
     [source.before, source.after].includes(clusterIdIn(current)) &&
     [placement, placementIn(document)].includes(placementIn(mirrorIn(current)?.document))
       ? withClusterId(mirrorConfigs(document, pauseIn(current), current), source.after)
       : current
   )
-  yield* requireDone(outcome)
   const stored = log.state.configsOf(resource)
   const conflict = (what: string) =>
     invalid(`another command has changed the ${what} of mirror ${document.name}: apply the file again`)
@@ -133,16 +133,15 @@ export const prepareForwarding = Effect.fnUntraced(function* (
   { log, entropy }: Pick<MirrorServices, "log" | "entropy">,
   name: string
 ): Effect.fn.Return<void, Failure> {
-  const resource = mirrorResource(name)
-  const mirror = mirrorIn(log.state.configsOf(resource))
-  if (mirror === undefined || mirror.document.forward === true) return
-  yield* requireDone(yield* changeConfigs({ log }, resource, withForwardMark))
+  const stored = storedDocumentOf(log.state, name)
+  if (stored === undefined || stored.forward === true) return
+  yield* storeConfigs({ log }, mirrorResource(name), withForwardMark)
   const fence = entropy.uuid()
   yield* updateLinks(log, topicsOfMirror(log.state, name), () => ({ fence }))
 })
 
 export const removesForward = (state: LogState, { name, forward }: MirrorDocument): boolean =>
-  forward !== true && mirrorIn(state.configsOf(mirrorResource(name)))?.document.forward === true
+  forward !== true && storedDocumentOf(state, name)?.forward === true
 
 /**
  * Checks a mirror document that removes `forward`, because producers that have moved then get a fatal error.

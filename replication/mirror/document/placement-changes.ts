@@ -8,15 +8,16 @@ import { withDefaultPlacement } from "#core/config/placement-config.ts"
 import { type LogState } from "#core/log/state/log-state.ts"
 import { vacanciesOf } from "#core/log/features/ownership/reserved-names.ts"
 import { fedBackTopicsOf, holdOf } from "#core/log/features/ownership/topic-ownership.ts"
-import { pinIn, PLACEMENT_CONFIG, placementOf, placementText } from "#core/model/topic-placement.ts"
+import { isClusterSpecific, pinIn, PLACEMENT_CONFIG, placementOf, placementText } from "#core/model/topic-placement.ts"
 import { ALL_BROKERS } from "#core/log/format/resource.ts"
 import { isSealed, namesText } from "../mirrored-topic.ts"
-import { mirrorTopicsBySource, storedDocumentOf, topicsOfMirror, mirrorIn, mirrorResource } from "../mirrors-in-log.ts"
+import { mirrorTopicsBySource, storedDocumentOf, storedMirrorOf, topicsOfMirror } from "../mirrors-in-log.ts"
 import { makePlacementLookup } from "../ownership/inherited-placement.ts"
 import { promotedOf } from "../promotion/promoted-topics.ts"
 import { type MirrorDocument, pinnedSettings } from "./mirror-document.ts"
 import { type PlacementChange, type SourcePreview } from "./preview.ts"
 import { isIncluded, renamed } from "./topic-patterns.ts"
+import { type MirrorServices } from "../mirror-services.ts"
 
 type Placed = Required<Omit<PlacementChange, "to">>
 
@@ -25,6 +26,16 @@ export const subjectOf = ({ topic }: Pick<PlacementChange, "topic">): string => 
 export const placementIn = (document: MirrorDocument | undefined): string | undefined => {
   const settings = new Map(pinnedSettings(document ?? {}))
   return settings.has(PLACEMENT_CONFIG) ? placementText(placementOf(settings)) : undefined
+}
+
+/** Returns an error message if this cluster cannot provide the placement in the document's `settings`. */
+export const documentPlacementProblem = (
+  { checkPlacement }: Pick<MirrorServices, "checkPlacement">,
+  document: Pick<MirrorDocument, "settings">
+): string | undefined => {
+  const settings = new Map(pinnedSettings(document).filter(([name]) => isClusterSpecific(name)))
+  const problem = checkPlacement(placementOf(settings))
+  return problem === undefined ? undefined : `settings.${PLACEMENT_CONFIG}: ${problem}`
 }
 
 export const withPlacementChanges = (
@@ -66,7 +77,7 @@ const pauseWarnings = (
   name: string,
   changes: ReadonlyArray<PlacementChange>
 ): ReadonlyArray<string> => {
-  const isPaused = mirrorIn(state.configsOf(mirrorResource(name)))?.isPaused === true
+  const isPaused = storedMirrorOf(state, name)?.isPaused === true
   if (!isPaused || changes.every(({ topic }) => topic === undefined)) return []
   return [`the mirror is paused, so its topics keep their placement until you run \`meridian mirror resume ${name}\``]
 }

@@ -22,14 +22,12 @@ import { PeerDirectory } from "#core/ports/peer-directory.ts"
 import { type BatchOutcome, ForwardError, keyOf, type ProducedBatch } from "#core/produce/produced-batch.ts"
 import { BoundedMap } from "#core/model/collections/bounded-map.ts"
 import { type ProducerClaim } from "#core/log/state/producer-states.ts"
-import { listOffsetsAt } from "#core/client/admin/list-offsets.ts"
-import { fetchOnce } from "#core/client/reading/fetch-once.ts"
 import { makeChangeTask } from "../config-watch.ts"
 import { type MirrorDocument } from "../document/mirror-document.ts"
 import { type ForwardReport } from "../status/mirror-report.ts"
 import { clientKeyOf, openSource, resolveCredentials, SourceSecurity } from "../source/mirror-source.ts"
-import { divergedOf, divergedText, sourceNameOf } from "../mirrored-topic.ts"
-import { type Mirror, mirrorIn, mirrorResource, mirrorsOf, sourceClusterIdOf } from "../mirrors-in-log.ts"
+import { divergedOf, divergedText, sourcePlaceOf } from "../mirrored-topic.ts"
+import { type Mirror, mirrorsOf, sourceClusterIdOf, storedMirrorOf } from "../mirrors-in-log.ts"
 import { settingProblemsOf } from "../source/source-access.ts"
 import { brokersOfSource } from "../source/source-identity.ts"
 import { ForwardingLane } from "./lane.ts"
@@ -43,8 +41,10 @@ import { ForwardTally } from "./reports.ts"
 import { mirrorLimits } from "../limits.ts"
 import { MirrorError } from "../mirror-error.ts"
 import { untranslatedIdOf } from "../source/source-producer-ids.ts"
+import { fetchAt } from "../source/source-cluster.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
 import { startBackgroundTask } from "#core/runtime/background-task.ts"
+import { offsetAt } from "#core/client/admin/topics.ts"
 
 export class Forwarding extends Context.Service<
   Forwarding,
@@ -134,7 +134,7 @@ const make = Effect.fnUntraced(function* (settings: Settings) {
 
 const mirrorOf = (state: LogState, topic: Pick<TopicState, "configs"> | undefined): Mirror | undefined => {
   const name = mirrorNameOf(topic)
-  return name === undefined ? undefined : mirrorIn(state.configsOf(mirrorResource(name)))
+  return name === undefined ? undefined : storedMirrorOf(state, name)
 }
 
 /** Batches are refused while the mirror would not copy them back. */
@@ -203,9 +203,8 @@ const makeClientKeeper = Effect.fnUntraced(function* (
       yield* close(forwarder)
     }
     for (const { document, isPaused } of mirrors) {
-      const forwarder = forwarders.get(document.name) ?? { tally: new ForwardTally(), isPaused }
+      const forwarder = forwarders.getOrInsertComputed(document.name, () => ({ tally: new ForwardTally(), isPaused }))
       forwarder.isPaused = isPaused
-      forwarders.set(document.name, forwarder)
       yield* isPaused ? close(forwarder) : keep(forwarder, document)
     }
   })
@@ -223,13 +222,8 @@ export class ProducerClaims {
   add({ producers }: PartitionState, batch: ProducedBatch): void {
     const { owner, producerId, producerEpoch } = batch.summary
     if (owner === undefined || producers?.get(producerId)?.owner !== undefined) return
-    this.#due.set(keyOf(batch), {
-      topicId: batch.topicId,
-      partition: batch.partition,
-      producerId,
-      producerEpoch,
-      owner
-    })
+    const { topicId, partition } = batch
+    this.#due.set(keyOf(batch), { topicId, partition, producerId, producerEpoch, owner })
     this.#notEmpty.openUnsafe()
   }
 
@@ -249,11 +243,8 @@ export class ProducerClaims {
  * mirror's copy proves only that the source had it once, because the source may have recreated the topic.
  */
 const makeProbeSource = (state: LogState, clientOf: (mirror: string) => Cluster | undefined): ProbeSource =>
-  Effect.fnUntraced(function* (
-    partition,
-    { baseOffset, nextOffset },
-    { producerId, producerEpoch, baseSequence, offsetCount }
-  ) {
+  Effect.fnUntraced(function* (partition, { baseOffset, nextOffset }, retry) {
+    const { producerId, producerEpoch, baseSequence, offsetCount } = retry
     const { topic } = partition
     const source = clientOf(mirrorNameOf(topic) ?? "")
     if (source === undefined) return yield* new MirrorError({ message: `writes to ${topic.name} are not forwarded` })
@@ -264,16 +255,12 @@ const makeProbeSource = (state: LogState, clientOf: (mirror: string) => Cluster 
     // A broker returns the first batch whole, however small the limit is.
     const isExact = nextOffset - baseOffset <= offsetCount
     const partitionBytes = isExact ? batchHeader.BATCH_HEADER_BYTES : mirrorLimits.mirrorProbeBytes
-    const options = { partitionBytes, timeoutMs: mirrorLimits.mirrorQueryMs }
-    const [place, shift] = [{ topic: sourceNameOf(topic), partition: partition.partition }, shiftOf(partition)]
+    const [place, shift] = [sourcePlaceOf(partition), shiftOf(partition)]
     // A wider range ends at a later batch of the same producer, so the original is near its end.
     let offset = Math.max(baseOffset, nextOffset - offsetCount - mirrorLimits.mirrorProbeOffsets) - shift
-    if (!isExact) {
-      const [earliest] = yield* listOffsetsAt(source, [place], "earliest", options.timeoutMs)
-      offset = Math.max(offset, earliest!.offset)
-    }
+    if (!isExact) offset = Math.max(offset, yield* offsetAt(source, place, "earliest", mirrorLimits.mirrorQueryMs))
     while (offset < nextOffset - shift) {
-      const fetched = (yield* fetchOnce(source, [{ ...place, offset }], options))[0]!
+      const fetched = yield* fetchAt(source, { ...place, offset }, partitionBytes)
       if (batchHeader.someBatch(fetched.batches, isOriginal)) return
       if (isExact || fetched.batches.length === 0) break
       offset = fetched.nextOffset

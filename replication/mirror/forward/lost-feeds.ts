@@ -19,7 +19,6 @@ import { lastSalvageOf } from "../../recovery/salvage-times.ts"
 import { mirrorLimits } from "../limits.ts"
 import { type Failure, MirrorError } from "../mirror-error.ts"
 import { type OpenMirror } from "../mirror-services.ts"
-import { withPinCheck } from "../pinned-reads.ts"
 import {
   feedStartOf,
   feedTermOf,
@@ -29,89 +28,80 @@ import {
 } from "../source/source-producer-ids.ts"
 import { type OffsetRange } from "../verify/compare-batches.ts"
 import { readSourceOffset, readSourcePartition } from "../verify/verify.ts"
-import { findEarliestOffset } from "./originals.ts"
+import { findEarliestOffset, withPinCheck } from "./originals.ts"
 
+/** What one follower has found out about the lost feeds of its partition. */
 export class LostFeeds {
-  readonly #state: PartitionState
-  /** The offsets of the lost feeds, by term. They are complete from `#searchedOffset` on, because those feeds have ended. */
-  readonly #feeds = new Map<number, OffsetRange>()
-  #searchedOffset = Infinity
-
-  constructor(state: PartitionState) {
-    this.#state = state
-  }
-
-  /** Returns the offsets of the stale writes among batches that are about to be copied. */
-  readonly findStale = Effect.fnUntraced(
-    { self: this },
-    function* (
-      this: LostFeeds,
-      mirror: OpenMirror,
-      batches: Buffer
-    ): Effect.fn.Return<ReadonlyArray<OffsetRange>, Failure> {
-      const [log, rebuild] = [mirror.log.state, lastSalvageOf(mirror.log.state)]
-      if (rebuild === undefined) return []
-      const termOfBatch = (batch: Buffer): number | undefined => forwardedTermOf(log, batchHeader.producerId(batch, 0))
-      const older = batchHeader
-        .splitBatches(batches)
-        .filter((batch) => batchHeader.maxTimestamp(batch, 0) <= rebuild.ms && termOfBatch(batch) !== undefined)
-        .filter((batch) => untranslatedIdOf(log, batchHeader.producerId(batch, 0)) < rebuild.nextProducerId)
-      if (older.length === 0) return []
-      const fromOffset = yield* this.#findFeeds(mirror, older)
-      const stale: Array<OffsetRange> = []
-      for (const [term, feed] of this.#feeds) {
-        const late = older.filter((batch) => termOfBatch(batch) === term && rangeOf(batch).offset >= feed.offset)
-        if (late.length === 0) continue
-        const digests = yield* Effect.forEach(late, digestsOf)
-        const unfed = new Set(digests.flat())
-        for (let offset = Math.max(fromOffset, feed.offset); offset < feed.endOffset && unfed.size > 0;) {
-          const read = yield* readFed(mirror, this.#state, offset)
-          for (const batch of read.batches) for (const digest of yield* digestsOf(batch)) unfed.delete(digest)
-          offset = read.nextOffset
-        }
-        stale.push(...late.filter((_, index) => !digests[index]!.some((digest) => unfed.has(digest))).map(rangeOf))
-      }
-      return stale
-    }
-  )
-
-  /** Searches the source from the first offset at which the retries of these batches can be, and returns that offset. */
-  readonly #findFeeds = Effect.fnUntraced(
-    { self: this },
-    function* (this: LostFeeds, mirror: OpenMirror, batches: ReadonlyArray<Buffer>): Effect.fn.Return<number, Failure> {
-      const state = this.#state
-      const scope = { clusterId: mirror.log.state.clusterId!, term: termOf(state.topic) }
-      const retries = batches.map((batch) => ({ batch, comparesTimestamps: false }))
-      const fromOffset = Math.max(
-        yield* findEarliestOffset(withPinCheck(mirror, state, mirror.directory.self.region), state, retries),
-        yield* readSourceOffset(mirror, state, "earliest"),
-        termStartOf(state)
-      )
-      const endOffset = Math.min(this.#searchedOffset, yield* readSourceOffset(mirror, state, "latest"))
-      for (let offset = fromOffset; offset < endOffset;) {
-        const read = yield* readFed(mirror, state, offset)
-        for (const batch of read.batches) {
-          const producerId = batchHeader.producerId(batch, 0)
-          const term = feedTermOf(scope, producerId)
-          this.#feeds.set(term, {
-            offset: feedStartOf(scope, producerId) + shiftOf(state),
-            endOffset: Math.max(rangeOf(batch).endOffset, this.#feeds.get(term)?.endOffset ?? 0)
-          })
-        }
-        offset = read.nextOffset
-      }
-      this.#searchedOffset = Math.min(this.#searchedOffset, fromOffset)
-      return fromOffset
-    }
-  )
+  /** The offsets of the lost feeds, by term. They are complete from `searchedOffset` on, because those feeds have ended. */
+  readonly byTerm = new Map<number, OffsetRange>()
+  searchedOffset = Infinity
 }
 
-/** Reads the source once, and returns the batches that this cluster has fed in the topic's term or in a lost one. */
-const readFed = Effect.fnUntraced(function* (
+/** Returns the offsets of the stale writes among batches that are about to be copied. */
+export const findStaleOfLostTerms = Effect.fnUntraced(function* (
   mirror: OpenMirror,
   state: PartitionState,
-  offset: number
-): Effect.fn.Return<{ readonly batches: ReadonlyArray<Buffer>; readonly nextOffset: number }, Failure> {
+  feeds: LostFeeds,
+  batches: Buffer
+): Effect.fn.Return<ReadonlyArray<OffsetRange>, Failure> {
+  const [log, rebuild] = [mirror.log.state, lastSalvageOf(mirror.log.state)]
+  if (rebuild === undefined) return []
+  const termOfBatch = (batch: Buffer): number | undefined => forwardedTermOf(log, batchHeader.producerId(batch, 0))
+  const older = batchHeader
+    .splitBatches(batches)
+    .filter((batch) => batchHeader.maxTimestamp(batch, 0) <= rebuild.ms && termOfBatch(batch) !== undefined)
+    .filter((batch) => untranslatedIdOf(log, batchHeader.producerId(batch, 0)) < rebuild.nextProducerId)
+  if (older.length === 0) return []
+  const fromOffset = yield* searchFeeds(mirror, state, feeds, older)
+  const stale: Array<OffsetRange> = []
+  for (const [term, feed] of feeds.byTerm) {
+    const late = older.filter((batch) => termOfBatch(batch) === term && rangeOf(batch).offset >= feed.offset)
+    if (late.length === 0) continue
+    const digests = yield* Effect.forEach(late, digestsOf)
+    const unfed = new Set(digests.flat())
+    for (let offset = Math.max(fromOffset, feed.offset); offset < feed.endOffset && unfed.size > 0;) {
+      const read = yield* readFed(mirror, state, offset)
+      for (const batch of read.batches) for (const digest of yield* digestsOf(batch)) unfed.delete(digest)
+      offset = read.nextOffset
+    }
+    stale.push(...late.filter((_, index) => !digests[index]!.some((digest) => unfed.has(digest))).map(rangeOf))
+  }
+  return stale
+})
+
+/** Searches the source from the first offset at which the retries of these batches can be, and returns that offset. */
+const searchFeeds = Effect.fnUntraced(function* (
+  mirror: OpenMirror,
+  state: PartitionState,
+  feeds: LostFeeds,
+  batches: ReadonlyArray<Buffer>
+) {
+  const scope = { clusterId: mirror.log.state.clusterId!, term: termOf(state.topic) }
+  const retries = batches.map((batch) => ({ batch, comparesTimestamps: false }))
+  const fromOffset = Math.max(
+    yield* findEarliestOffset(withPinCheck(mirror, state, mirror.directory.self.region), state, retries),
+    yield* readSourceOffset(mirror, state, "earliest"),
+    termStartOf(state)
+  )
+  const endOffset = Math.min(feeds.searchedOffset, yield* readSourceOffset(mirror, state, "latest"))
+  for (let offset = fromOffset; offset < endOffset;) {
+    const read = yield* readFed(mirror, state, offset)
+    for (const batch of read.batches) {
+      const producerId = batchHeader.producerId(batch, 0)
+      const term = feedTermOf(scope, producerId)
+      feeds.byTerm.set(term, {
+        offset: feedStartOf(scope, producerId) + shiftOf(state),
+        endOffset: Math.max(rangeOf(batch).endOffset, feeds.byTerm.get(term)?.endOffset ?? 0)
+      })
+    }
+    offset = read.nextOffset
+  }
+  feeds.searchedOffset = Math.min(feeds.searchedOffset, fromOffset)
+  return fromOffset
+})
+
+/** Reads the source once, and returns the batches that this cluster has fed in the topic's term or in a lost one. */
+const readFed = Effect.fnUntraced(function* (mirror: OpenMirror, state: PartitionState, offset: number) {
   const scope = { clusterId: mirror.log.state.clusterId!, term: termOf(state.topic) }
   const read = yield* readSourcePartition(mirror, state, { offset, bytesMax: mirrorLimits.mirrorVerifyBytes })
   if (read.nextOffset <= offset)

@@ -4,7 +4,6 @@
  */
 import { Effect } from "effect"
 import { type Cluster } from "#core/client/cluster.ts"
-import { fetchOnce } from "#core/client/reading/fetch-once.ts"
 import { sliceRun } from "#core/fetch/run-bytes.ts"
 import { loadRunAt } from "#core/fetch/run-lookup.ts"
 import { type PartitionOffset } from "#core/client/admin/list-offsets.ts"
@@ -16,10 +15,12 @@ import { copyChunks } from "#core/model/memory/copy-bytes.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
 import { type Match, type Retry } from "#core/records/compare-records.ts"
 import { monotonicMs } from "#core/runtime/monotonic.ts"
-import { mirrorLimits } from "../limits.ts"
+import { SegmentUnreadable } from "#core/ports/segment-store.ts"
+import { foreignReadProblem } from "#core/model/topic-placement.ts"
 import { type Failure } from "../mirror-error.ts"
 import { untranslatedIdOf } from "../source/source-producer-ids.ts"
 import { forwardLimits } from "./limits.ts"
+import { fetchAt } from "../source/source-cluster.ts"
 
 type Finding = Effect.Effect<Original | undefined, Failure>
 
@@ -33,8 +34,8 @@ export const retryOf = (issuer: Issuer, batch: Buffer): Retry => ({
 })
 
 export const findOriginalAtSource = (source: Cluster, place: PartitionOffset, retry: Retry): Finding =>
-  fetchOnce(source, [place], { partitionBytes: retry.batch.length, timeoutMs: mirrorLimits.mirrorQueryMs }).pipe(
-    Effect.flatMap(([fetched]) => compareWithBatch(fetched!.batches, place.offset, retry)),
+  fetchAt(source, place, retry.batch.length).pipe(
+    Effect.flatMap(({ batches }) => compareWithBatch(batches, place.offset, retry)),
     Effect.map((match) => originalOf(match, place.offset))
   )
 
@@ -245,4 +246,14 @@ export const findEarliestOffset = (
     Effect.succeed({ offset: batchHeader.baseOffset(batch, 0), timestampMs })
   )
   return Effect.map(search, (first) => first?.offset ?? partition.highWatermark)
+}
+
+/** Returns services whose reads fail once the topic is pinned to another region than `region`, which is this agent's. */
+export const withPinCheck = <A extends SearchServices>(services: A, state: PartitionState, region: string): A => {
+  const read: SearchServices["runs"]["read"] = (run, use) => {
+    const problem = foreignReadProblem(state.topic, region)
+    if (problem === undefined) return services.runs.read(run, use)
+    return Effect.fail(new SegmentUnreadable({ segmentId: run.segment.segmentId, failures: [problem] }))
+  }
+  return { ...services, runs: { ...services.runs, read } }
 }

@@ -16,8 +16,7 @@ import { type Failure } from "../mirror-error.ts"
 import { type OpenMirror } from "../mirror-services.ts"
 import { sourcePlaceOf } from "../mirrored-topic.ts"
 import { clientProducerIdOf } from "../source/source-producer-ids.ts"
-import { withPinCheck } from "../pinned-reads.ts"
-import { findOriginalAtSource, findOriginalHere, retryOf } from "./originals.ts"
+import { findOriginalAtSource, findOriginalHere, retryOf, withPinCheck } from "./originals.ts"
 import { acceptedOffsetOf } from "./write-rules.ts"
 
 interface Attempt {
@@ -27,44 +26,33 @@ interface Attempt {
   readonly isForwarded: boolean
 }
 
-export class RepeatedWrites {
-  readonly #state: PartitionState
-  /** The offsets of the batches that the log state does not have yet. The copier limits their number. */
-  readonly #inFlight = new Map<string, number>()
+/** The offsets of a partition's batches that the log state does not have yet. The copier limits their number. */
+export type BatchesInFlight = Map<string, number>
 
-  constructor(state: PartitionState) {
-    this.#state = state
+/** Must be called with all batches that are copied, in their order. */
+export const findRepeatedWrites = Effect.fnUntraced(function* (
+  mirror: OpenMirror,
+  state: PartitionState,
+  inFlight: BatchesInFlight,
+  batches: Buffer
+): Effect.fn.Return<ReadonlyArray<OffsetRange>, Failure> {
+  const repeated: Array<OffsetRange> = []
+  forgetCommitted(inFlight, state)
+  for (const attempt of attemptsIn(mirror.log.state, state, batches)) {
+    const { batch, isForwarded } = attempt
+    const offset = batchHeader.baseOffset(batch, 0)
+    const first = inFlight.get(keyOf(attempt, !isForwarded)) ?? otherAttemptInLog(mirror.log.state, state, attempt)
+    if (first !== undefined && first < offset && (yield* checkRepeated(mirror, state, first, batch))) {
+      repeated.push({ offset, endOffset: batchHeader.nextOffset(batch, 0) })
+    } else inFlight.set(keyOf(attempt, isForwarded), offset)
   }
+  return repeated
+})
 
-  /** Must be called with all batches that are copied, in their order. */
-  readonly find = Effect.fnUntraced(
-    { self: this },
-    function* (
-      this: RepeatedWrites,
-      mirror: OpenMirror,
-      batches: Buffer
-    ): Effect.fn.Return<ReadonlyArray<OffsetRange>, Failure> {
-      const [state, repeated] = [this.#state, new Array<OffsetRange>()]
-      this.trim()
-      for (const attempt of attemptsIn(mirror.log.state, state, batches)) {
-        const { batch, isForwarded } = attempt
-        const offset = batchHeader.baseOffset(batch, 0)
-        const first =
-          this.#inFlight.get(keyOf(attempt, !isForwarded)) ?? otherAttemptInLog(mirror.log.state, state, attempt)
-        if (first !== undefined && first < offset && (yield* checkRepeated(mirror, state, first, batch))) {
-          repeated.push({ offset, endOffset: batchHeader.nextOffset(batch, 0) })
-        } else this.#inFlight.set(keyOf(attempt, isForwarded), offset)
-      }
-      return repeated
-    }
-  )
-
-  /** Forgets the batches that the log state has by now. */
-  trim(): void {
-    for (const [key, offset] of this.#inFlight) {
-      if (offset >= this.#state.highWatermark) return
-      this.#inFlight.delete(key)
-    }
+export const forgetCommitted = (inFlight: BatchesInFlight, { highWatermark }: PartitionState): void => {
+  for (const [key, offset] of inFlight) {
+    if (offset >= highWatermark) return
+    inFlight.delete(key)
   }
 }
 
@@ -93,20 +81,18 @@ const otherAttemptInLog = (issuer: Issuer, { producers }: PartitionState, attemp
   return isAmbiguous && offset === -1 ? undefined : offset
 }
 
-const checkRepeated = (
+const checkRepeated = Effect.fnUntraced(function* (
   mirror: OpenMirror,
   state: PartitionState,
   first: number,
   batch: Buffer
-): Effect.Effect<boolean, Failure> => {
+) {
   const retry = retryOf(mirror.log.state, batch)
-  return first < state.highWatermark
-    ? Effect.map(
-        findOriginalHere(withPinCheck(mirror, state, mirror.directory.self.region), state, first, retry),
-        (original) => original?.isWhole === true && original.offset < batchHeader.baseOffset(batch, 0)
-      )
-    : Effect.map(
-        findOriginalAtSource(mirror.source, { ...sourcePlaceOf(state), offset: first - shiftOf(state) }, retry),
-        (original) => original?.isWhole === true
-      )
-}
+  if (first >= state.highWatermark) {
+    const place = { ...sourcePlaceOf(state), offset: first - shiftOf(state) }
+    return (yield* findOriginalAtSource(mirror.source, place, retry))?.isWhole === true
+  }
+  const checked = withPinCheck(mirror, state, mirror.directory.self.region)
+  const original = yield* findOriginalHere(checked, state, first, retry)
+  return original?.isWhole === true && original.offset < batchHeader.baseOffset(batch, 0)
+})

@@ -12,15 +12,14 @@ import { type Cluster } from "#core/client/cluster.ts"
 import { type PartitionOffset } from "#core/client/admin/list-offsets.ts"
 import { fetchLimits } from "#core/fetch/limits.ts"
 import { isDuplicate } from "#core/log/format/batch-result.ts"
-import { changeConfigs } from "#core/log/change-configs.ts"
 import { type LogState } from "#core/log/state/log-state.ts"
 import { isAmbiguousId, producerIdKindOf } from "#core/log/state/producer-id-ranges.ts"
 import { isPassed, type SharedIds } from "#core/produce/write-forwarding.ts"
-import { MirrorError, requireDone } from "../mirror-error.ts"
+import { MirrorError } from "../mirror-error.ts"
 import { type MirrorServices } from "../mirror-services.ts"
 import { mirrorsOf } from "../mirrors-in-log.ts"
-import { withPinCheck } from "../pinned-reads.ts"
-import { findOriginalAtSource, findOriginalHere } from "./originals.ts"
+import { findOriginalAtSource, findOriginalHere, withPinCheck } from "./originals.ts"
+import { storeConfigs } from "../precondition.ts"
 import { type BatchCommitResult } from "#core/log/features/segments/format.ts"
 import { type ConfigResource } from "#core/log/format/resource.ts"
 
@@ -30,10 +29,7 @@ const FORMER_SOURCES: ConfigResource = { type: "broker", name: "former-sources" 
 /** Must be called before a mirror is deleted, because its source's producers may continue to run in this cluster. */
 export const noteFormerSource = (services: Pick<MirrorServices, "log">): Effect.Effect<void, MirrorError> =>
   producerIdKindOf(services.log.state, 0) === "ambiguous"
-    ? Effect.flatMap(
-        changeConfigs(services, FORMER_SOURCES, () => new Map([["exist", "true"]])),
-        requireDone
-      )
+    ? storeConfigs(services, FORMER_SOURCES, () => new Map([["exist", "true"]]))
     : Effect.void
 
 export const UNVERIFIABLE: BatchCommitResult = { result: "unverifiable", baseOffset: -1, appendTimeMs: -1 }

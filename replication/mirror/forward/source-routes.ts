@@ -77,18 +77,16 @@ export class SourceRoutes {
 
   #routeTo(address: Address, connection: number): Route {
     const key = addressText(address)
-    const broker = this.#brokers.get(key) ?? {
-      address,
-      channels: [],
-      readTopicIds: makeTopicIdReader(this.#options.source, address, this.#fork),
-      failure: undefined,
-      isProbing: false
-    }
-    this.#brokers.set(key, broker)
+    const broker = this.#brokers.get(key) ?? this.#addBroker(key, address)
     const { failure } = broker
     if (failure === undefined) return (broker.channels[connection] ??= this.#openChannel(broker, connection))
     this.#probe(broker)
     return failure
+  }
+
+  #addBroker(key: string, address: Address): Broker {
+    const readTopicIds = makeTopicIdReader(this.#options.source, address, this.#fork)
+    return this.#brokers.getOrInsert(key, { address, channels: [], readTopicIds, failure: undefined, isProbing: false })
   }
 
   #openChannel(broker: Broker, connection: number): Channel {

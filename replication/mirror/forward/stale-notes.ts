@@ -7,12 +7,12 @@ import { Effect } from "effect"
 import { isMirrored } from "#core/log/features/ownership/topic-ownership.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
 import { mirrorLimits } from "../limits.ts"
-import { type Failure, requireDone } from "../mirror-error.ts"
+import { type Failure } from "../mirror-error.ts"
 import { type OpenMirror } from "../mirror-services.ts"
 import { missedOf, missedResource } from "../mirrors-in-log.ts"
 import { missedConfigs, missedIn, type MissedRange } from "../copy/missed-offsets.ts"
 import { hasDiverged, isTwoWay } from "../offsets/two-way-topics.ts"
-import { changeConfigsWhile, isRunning } from "../precondition.ts"
+import { isRunning, storeConfigsWhile } from "../precondition.ts"
 import { readSourceOffset, readSourcePartition } from "../verify/verify.ts"
 
 export const clearStaleNotes = Effect.fnUntraced(function* (mirror: OpenMirror): Effect.fn.Return<void, Failure> {
@@ -20,12 +20,11 @@ export const clearStaleNotes = Effect.fnUntraced(function* (mirror: OpenMirror):
   const stale = missedOf(log.state, document.name).ranges.filter(({ kind }) => kind === "stale")
   const obsolete = yield* Effect.filter(stale, (range) => checkObsolete(mirror, range))
   if (obsolete.length === 0) return
-  const outcome = yield* changeConfigsWhile(log, isRunning(document), missedResource(document.name), (current) => {
+  yield* storeConfigsWhile(log, isRunning(document), missedResource(document.name), (current) => {
     const { ranges, others } = missedIn(current)
     const kept = ranges.filter((range) => !obsolete.some((each) => isDeepStrictEqual(each, range)))
     return missedConfigs({ ranges: kept, others })
   })
-  yield* requireDone(outcome)
 })
 
 const checkObsolete = Effect.fnUntraced(function* (

@@ -49,8 +49,10 @@ export const isRetriedHere = (
   return producerIdKindOf(issuer, producerId) !== "ambiguous" && hasAccepted(known, batches, at)
 }
 
+type SwitchedId = Omit<SwitchedProducer, "partitions">
+
 /** A producer can be switched for one broker and still write to another, so its partitions are tracked separately. */
-export interface SwitchedWrite extends Omit<SwitchedProducer, "partitions"> {
+export interface SwitchedWrite extends SwitchedId {
   readonly partition: number
   readonly sourceOffset: number
 }
@@ -60,7 +62,7 @@ export const switchedProducerOf = (
   issuer: Issuer,
   partition: PartitionState,
   producerId: number
-): Pick<SwitchedProducer, "sourceTopic" | "producerId"> | undefined => {
+): SwitchedId | undefined => {
   const sourceTopic = sourceNameOf(partition.topic)
   if (keepsId(issuer, partition, producerId)) return { sourceTopic, producerId }
   if (producerId < 0 || producerIdKindOf(issuer, producerId) !== "foreign") return undefined
@@ -68,10 +70,7 @@ export const switchedProducerOf = (
   return { sourceTopic, producerId: forwardedIdOf(scope, producerId) }
 }
 
-export const switchedKeyOf = ({
-  sourceTopic,
-  producerId
-}: Pick<SwitchedProducer, "sourceTopic" | "producerId">): string => `${sourceTopic}/${producerId}`
+export const switchedKeyOf = ({ sourceTopic, producerId }: SwitchedId): string => `${sourceTopic}/${producerId}`
 
 /** Returns whether an agent has forwarded this batch, or a later one of the same producer and partition. */
 export type IsSwitched = (seen: SwitchedWrite) => boolean

@@ -14,7 +14,7 @@ import { type LogState } from "#core/log/state/log-state.ts"
 import { BoundedMap } from "#core/model/collections/bounded-map.ts"
 import { mirrorLimits } from "../limits.ts"
 import { type MirrorServices } from "../mirror-services.ts"
-import { awaitCondition } from "../ownership/holds.ts"
+import { awaitConditionFor } from "../ownership/holds.ts"
 
 export interface ReadOffset extends GroupPartition, Pick<CommittedOffset, "offset" | "committedAtMs"> {
   /** The seq of the log state from which the offset was read. The offset was committed in that entry or before it. */
@@ -42,6 +42,6 @@ export const noteRead = (state: LogState, read: ReadOffset): number => {
 /** Gives the archive time to get the markers that have been appended so far. */
 export const awaitDurableMarkers = ({ log, archive }: Pick<MirrorServices, "log" | "archive">): Effect.Effect<void> => {
   const { seq } = log.state
-  const archived = awaitCondition(() => archive.settledSeq() >= seq)
-  return Effect.asVoid(Effect.timeoutOption(archived, mirrorLimits.mirrorSettleMs + mirrorLimits.mirrorRequestMs))
+  const { mirrorSettleMs, mirrorRequestMs } = mirrorLimits
+  return awaitConditionFor(() => archive.settledSeq() >= seq, mirrorSettleMs + mirrorRequestMs)
 }

@@ -33,9 +33,9 @@ import { isIncluded } from "../document/topic-patterns.ts"
 import { CommitOrder } from "./commit-order.ts"
 import { awaitDurableMarkers, noteRead, type ReadOffset } from "./durable-markers.ts"
 import { noteWrites, writeOf } from "./sent-offsets.ts"
-import { findLatestCommit, findRecreated } from "./source-checks.ts"
+import { findLatestCommit, findRecreatedOf } from "./source-checks.ts"
 import { toSourceOffset } from "./translation.ts"
-import { hasDiverged, isOwnedHere, isTwoWay, sourceTopicOf } from "./two-way-topics.ts"
+import { hasDiverged, isOwnedHere, isTwoWay, sourceTopicOf, syncedPlaceOf } from "./two-way-topics.ts"
 
 /** A committed offset in this cluster. */
 export interface LocalOffset extends PartitionOffset, ReadOffset {
@@ -105,11 +105,10 @@ export const feedGroups = Effect.fnUntraced(function* (
   // A rollback, which has no `order`, must not wait, because it may be holding writes.
   if (mirror.order !== undefined && due.length > 0) yield* awaitDurableMarkers(mirror)
   const readAtMs = mirror.log.databaseMs()
-  const checked = yield* forEachGroup(
-    due.map((local) => ({ local })),
-    (groupId, own) => checkOrder(mirror, groupId, own)
-  )
-  const fed = yield* feedOffsets(mirror, sendableOf(checked), readAtMs)
+  const unchecked = due.map((local) => ({ local }))
+  const checked = yield* forEachGroup(unchecked, (groupId, own) => checkOrder(mirror, groupId, own))
+  const sendable = checked.flatMap(({ local, pending }) => (pending === undefined ? [local] : []))
+  const fed = yield* feedOffsets(mirror, sendable, readAtMs)
   const outcomes = Map.groupBy([...checked, ...fed], ({ local }) => local.groupId)
   return groups
     .map(({ group: { groupId } }): GroupSync => {
@@ -133,9 +132,6 @@ const findChanged = (
   return Effect.map(readAtSource(mirror, groupId), (sourceOffsetOf) => (local) => sourceOffsetOf(local) !== local.there)
 }
 
-const sendableOf = (outcomes: ReadonlyArray<Outcome>): ReadonlyArray<LocalOffset> =>
-  outcomes.flatMap(({ local, pending }) => (pending === undefined ? [local] : []))
-
 /** Reads the group's offsets at the source, and returns a lookup by partition. */
 const readAtSource = (
   { log, source }: OpenMirror,
@@ -143,7 +139,7 @@ const readAtSource = (
 ): Effect.Effect<(local: LocalOffset) => number | undefined, Failure> =>
   Effect.map(fetchOffsetsOfGroup(source, groupId, mirrorLimits.mirrorRequestMs), (offsets) => {
     const found = offsetsByPlace(offsets)
-    return (local) => found.get(placeText({ ...local, topic: sourceTopicOf(log.state, local.state.topic) }))
+    return (local) => found.get(placeText(syncedPlaceOf(log.state, local.state)))
   })
 
 /** Compares the group's offsets with the source's. An outcome is pending if the source may have the later commit. */
@@ -159,7 +155,8 @@ const checkOrder = Effect.fnUntraced(function* (
   for (const { local } of own) {
     const there = sourceOffsetOf(local)
     const latest = yield* findLatestCommit({ ...mirror, order }, local, { there, readAtMs })
-    if (latest === "unknown") outcomes.push(undecided(mirror, local, there!))
+    if (latest === "unknown")
+      outcomes.push(postponed(mirror, local, mirror.order ? conflictText(there!) : MAY_BE_OLDER))
     else if (latest === "source") outcomes.push(waiting(local, "is older than the source's offset"))
     else outcomes.push({ local: { ...local, there } })
   }
@@ -167,9 +164,6 @@ const checkOrder = Effect.fnUntraced(function* (
 })
 
 const MAY_BE_OLDER = "may be older than the source's offset"
-
-const undecided = (mirror: OffsetFeeder, local: LocalOffset, there: number): Outcome =>
-  postponed(mirror, local, mirror.order === undefined ? MAY_BE_OLDER : conflictText(there))
 
 /** A command that does not send an offset repeats the problem that the controller has had with its group. */
 const postponed = ({ reportedGroups }: OffsetFeeder, local: LocalOffset, why: string): Outcome => {
@@ -219,10 +213,7 @@ export const feedOffsets = Effect.fnUntraced(function* (
   readAtMs: number
 ): Effect.fn.Return<ReadonlyArray<Outcome>, Failure> {
   if (due.length === 0) return []
-  const recreated = yield* findRecreated(
-    mirror,
-    due.map(({ state }) => state.topic)
-  )
+  const recreated = yield* findRecreatedOf(mirror, due)
   const sentAtMs = mirror.log.databaseMs()
   const outcomes = yield* sendOffsets(mirror, due, { recreated, seenAtMs: readAtMs })
   const overtaken = outcomes.flatMap((outcome) => overtakenBy(mirror, outcome) ?? [])
@@ -253,15 +244,15 @@ export const passToSource = (
   Effect.forEach(
     chunksOf(offsets.filter(isOwnedHere), mirrorLimits.mirrorOffsetsMarkedAtOnce),
     (some) => {
-      const groups = Array.from(
-        Map.groupBy(some, ({ groupId }) => groupId),
-        ([groupId, own]) => ({
-          groupId,
-          offsets: own.map(({ topicId, partition, offset, committedAtMs }) => {
-            return { topicId, partition, offset, committedAtMs }
-          })
-        })
-      )
+      const groups = [...Map.groupBy(some, ({ groupId }) => groupId)].map(([groupId, own]) => ({
+        groupId,
+        offsets: own.map(({ topicId, partition, offset, committedAtMs }) => ({
+          topicId,
+          partition,
+          offset,
+          committedAtMs
+        }))
+      }))
       return log.submit({ kind: "mark-fed-offsets", groups })
     },
     { concurrency: mirrorLimits.mirrorCommandsAtOnce, discard: true }
@@ -278,15 +269,12 @@ const forEachGroup = <Item extends Pick<Outcome, "local">>(
   items: ReadonlyArray<Item>,
   run: (groupId: string, own: ReadonlyArray<Item>) => Effect.Effect<ReadonlyArray<Outcome>, Failure>
 ): Effect.Effect<ReadonlyArray<Outcome>> =>
-  Effect.map(
-    Effect.forEach(
-      Map.groupBy(items, ({ local }) => local.groupId),
-      ([groupId, own]) =>
-        Effect.catch(run(groupId, own), (failure) => Effect.succeed(own.map(({ local }) => failed(local, failure)))),
-      { concurrency: mirrorLimits.mirrorGroupsAtOnce }
-    ),
-    (all) => all.flat()
-  )
+  Effect.forEach(
+    Map.groupBy(items, ({ local }) => local.groupId),
+    ([groupId, own]) =>
+      Effect.catch(run(groupId, own), (failure) => Effect.succeed(own.map(({ local }) => failed(local, failure)))),
+    { concurrency: mirrorLimits.mirrorGroupsAtOnce }
+  ).pipe(Effect.map((all) => all.flat()))
 
 /** When it returns, the log state has all entries from before the source's responses. */
 const sendOffsets = Effect.fnUntraced(function* (
@@ -305,20 +293,14 @@ const sendOffsets = Effect.fnUntraced(function* (
   const writes = new Map(commits.map(({ local, offset }) => [local, writeOf(local, offset, writeId)]))
   yield* noteWrites(mirror, "sending", [...writes.values()])
   const sent = yield* forEachGroup(commits, (groupId, own) => commitGroup(mirror, groupId, own, seenAtMs))
-  const note = (step: WriteStep): Effect.Effect<void, Failure> =>
-    noteWrites(
-      mirror,
-      step,
-      sent.flatMap((outcome) => (stepOf(outcome) === step ? writes.get(outcome.local)! : []))
-    )
+  const known = sent.filter(({ mayBeDelayed }) => mayBeDelayed !== true)
+  const note = (step: WriteStep): Effect.Effect<void, Failure> => {
+    const due = known.flatMap(({ local, stored }) => ((stored ? "stored" : "ended") === step ? writes.get(local)! : []))
+    return noteWrites(mirror, step, due)
+  }
   yield* Effect.all([note("stored"), note("ended"), mirror.log.ownBarrier], { concurrency: "unbounded" })
   return [...unsent, ...sent]
 })
-
-const stepOf = ({ mayBeDelayed = false, stored }: Outcome): WriteStep => {
-  if (mayBeDelayed) return "sending"
-  return stored === undefined ? "ended" : "stored"
-}
 
 /** Returns an outcome if the offset is not sent now. */
 const planCommit = Effect.fnUntraced(function* (

@@ -18,9 +18,9 @@ import { type GroupSync } from "../status/mirror-report.ts"
 import { type CommitOrder } from "./commit-order.ts"
 import { feedOffsets, type LocalOffset, localOffsetsOf, passToSource } from "./group-feed.ts"
 import { isSettled, noteWrites } from "./sent-offsets.ts"
-import { findLatestCommit, findRecreated } from "./source-checks.ts"
+import { findLatestCommit, findRecreatedOf } from "./source-checks.ts"
 import { toLocalOffset, toSourceOffset } from "./translation.ts"
-import { hasDiverged, isOwnedHere, sourceTopicOf } from "./two-way-topics.ts"
+import { hasDiverged, isOwnedHere, sourceTopicOf, syncedPlaceOf } from "./two-way-topics.ts"
 
 type Controller = OpenMirror & { readonly order: CommitOrder }
 
@@ -81,14 +81,9 @@ const findSuperseded = Effect.fnUntraced(function* (
 })
 
 const passUnlessRecreated = Effect.fnUntraced(function* (mirror: OpenMirror, offsets: ReadonlyArray<LocalOffset>) {
-  const recreated = yield* findRecreated(
-    mirror,
-    offsets.map(({ state }) => state.topic)
-  )
-  yield* passToSource(
-    mirror,
-    offsets.filter(({ state }) => !recreated.has(state.topic))
-  )
+  const recreated = yield* findRecreatedOf(mirror, offsets)
+  const valid = offsets.filter(({ state }) => !recreated.has(state.topic))
+  yield* passToSource(mirror, valid)
 })
 
 export interface ValidGroups extends SourceGroups {
@@ -156,10 +151,7 @@ const pairOffsets = (
     const byPlace = new Map(found.map((each) => [placeText(each), each]))
     return offsets
       .filter((local) => !hasDiverged(state, local.state))
-      .map((local) => {
-        const place = { topic: sourceTopicOf(state, local.state.topic), partition: local.partition }
-        return { group, local, there: byPlace.get(placeText(place)) }
-      })
+      .map((local) => ({ group, local, there: byPlace.get(placeText(syncedPlaceOf(state, local.state))) }))
   })
 }
 

@@ -35,19 +35,11 @@ export const noteWrites = Effect.fnUntraced(function* (
   step: WriteStep,
   writes: ReadonlyArray<OffsetWrite>
 ): Effect.fn.Return<void, Failure> {
+  const { mirrorOffsetsMarkedAtOnce, mirrorCommandBytesMax, mirrorCommandsAtOnce } = mirrorLimits
   const bytesMax = writes.reduce((most, write) => Math.max(most, writeBytesMax(write)), 1)
-  const count = Math.min(
-    mirrorLimits.mirrorOffsetsMarkedAtOnce,
-    Math.floor(mirrorLimits.mirrorCommandBytesMax / bytesMax)
-  )
-  yield* Effect.forEach(
-    chunksOf(writes, count),
-    (some) => log.submit({ kind: "note-offset-writes", step, writes: some }),
-    {
-      concurrency: mirrorLimits.mirrorCommandsAtOnce,
-      discard: true
-    }
-  )
+  const count = Math.min(mirrorOffsetsMarkedAtOnce, Math.floor(mirrorCommandBytesMax / bytesMax))
+  const submit = (some: ReadonlyArray<OffsetWrite>) => log.submit({ kind: "note-offset-writes", step, writes: some })
+  yield* Effect.forEach(chunksOf(writes, count), submit, { concurrency: mirrorCommandsAtOnce, discard: true })
 })
 
 /** Returns whether the source cannot store the write after this read. */

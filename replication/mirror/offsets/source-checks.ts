@@ -1,6 +1,5 @@
 /** What the mirror checks at the source before it copies a committed offset, in either direction. */
 import { Effect } from "effect"
-import { listOffsetsAt } from "#core/client/admin/list-offsets.ts"
 import { hasStoredMembers } from "#core/groups/rules/stored-members.ts"
 import { feedProgressOf } from "#core/log/features/feeds/feed-progress.ts"
 import { type LogState, type PartitionState, type TopicState } from "#core/log/state/log-state.ts"
@@ -8,12 +7,12 @@ import { shiftOf } from "#core/log/features/ownership/topic-ownership.ts"
 import { mirrorLimits } from "../limits.ts"
 import { type Failure } from "../mirror-error.ts"
 import { type OpenMirror } from "../mirror-services.ts"
-import { hasNewId, offsetsByPlace, placeText } from "../mirrored-topic.ts"
-import { awaitCondition } from "../ownership/holds.ts"
-import { findSourceTopics } from "../source/source-cluster.ts"
+import { hasNewId } from "../mirrored-topic.ts"
+import { awaitConditionFor } from "../ownership/holds.ts"
+import { findSourceTopics, withSourceOffsets } from "../source/source-cluster.ts"
 import { type CommitOrder, type Comparison, type Latest } from "./commit-order.ts"
 import { toSourceOffset } from "./translation.ts"
-import { hasDiverged, isOwnedHere, isTwoWay, recordedIdOf, sourceTopicOf } from "./two-way-topics.ts"
+import { hasDiverged, isOwnedHere, isTwoWay, recordedIdOf, sourceTopicOf, syncedPlaceOf } from "./two-way-topics.ts"
 
 /**
  * Returns the topics whose name belongs to another topic at the source. Committed offsets refer to a topic by its name,
@@ -37,6 +36,13 @@ export const findRecreated = Effect.fnUntraced(function* (
   }
   return new Set([...recreated, ...(yield* findUnrecognized(mirror, withoutId.flat()))])
 })
+
+/** Calls `findRecreated` for the topics of these partitions. */
+export const findRecreatedOf = (mirror: OpenMirror, offsets: ReadonlyArray<{ readonly state: PartitionState }>) =>
+  findRecreated(
+    mirror,
+    offsets.values().map(({ state }) => state.topic)
+  )
 
 /** Compares a group's current offset in this cluster with the one that was read at the source (commit-order.ts). */
 export const findLatestCommit = Effect.fnUntraced(function* (
@@ -65,22 +71,22 @@ export const findLatestCommit = Effect.fnUntraced(function* (
   return order.compare(place, { ...read, here })
 })
 
-/** The offsets are the source's. `position` is read before `endOffset`. */
+/** `position` is read before `offset`, which is the source's end offset. Both are in the source's numbering. */
 interface Observation {
   readonly state: PartitionState
   readonly position: number
-  readonly endOffset: number
+  readonly offset: number
 }
 
 const positionOf = (log: LogState, state: PartitionState): number =>
   feedProgressOf(log, state)?.sourceOffset ?? state.highWatermark - shiftOf(state)
 
 const verdictOf = (log: LogState, partitions: ReadonlyArray<Observation>): "same" | "stopped" | "pending" => {
-  const isStopped = ({ state, position, endOffset }: Observation): boolean =>
+  const isStopped = ({ state, position, offset: endOffset }: Observation): boolean =>
     endOffset < position || hasDiverged(log, state) || (feedProgressOf(log, state)?.foreign.length ?? 0) > 0
   if (partitions.some(isStopped)) return "stopped"
   // An empty partition can advance in any topic.
-  const behind = partitions.filter(({ position, endOffset }) => position > 0 && position < endOffset)
+  const behind = partitions.filter(({ position, offset: endOffset }) => position > 0 && position < endOffset)
   return behind.length === 0 || behind.some(({ state, position }) => positionOf(log, state) > position)
     ? "same"
     : "pending"
@@ -98,16 +104,10 @@ const findUnrecognized = Effect.fnUntraced(function* (
   partitions: ReadonlyArray<PartitionState>
 ): Effect.fn.Return<ReadonlyArray<TopicState>, Failure> {
   if (partitions.length === 0) return []
-  const places = partitions.map((state) => ({
-    topic: sourceTopicOf(log, state.topic),
-    partition: state.partition,
-    state,
-    position: positionOf(log, state)
-  }))
-  const ends = offsetsByPlace(yield* listOffsetsAt(source, places, "latest", mirrorLimits.mirrorQueryMs))
-  const observed = places.map((place) => ({ ...place, endOffset: ends.get(placeText(place))! }))
+  const places = partitions.map((state) => ({ ...syncedPlaceOf(log, state), state, position: positionOf(log, state) }))
+  const observed = yield* withSourceOffsets(source, places, "latest")
   const topics = [...Map.groupBy(observed, ({ state }) => state.topic)]
   const isDecided = (): boolean => topics.every(([, some]) => verdictOf(log, some) !== "pending")
-  yield* Effect.timeoutOption(awaitCondition(isDecided), mirrorLimits.mirrorAdvanceMs)
+  yield* awaitConditionFor(isDecided, mirrorLimits.mirrorAdvanceMs)
   return topics.flatMap(([topic, some]) => (verdictOf(log, some) === "same" ? [] : [topic]))
 })

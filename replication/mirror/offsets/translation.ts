@@ -89,8 +89,10 @@ const translate = Effect.fnUntraced(function* (
   offset: number
 ): Effect.fn.Return<number, Failure> {
   if (offset >= map.jumps[side]!) return translateIn(map.jumps, side, offset)
-  const results = pagedResults.get(services.store) ?? new BoundedMap(mirrorLimits.mirrorTranslationsKept)
-  pagedResults.set(services.store, results)
+  const results = pagedResults.getOrInsertComputed(
+    services.store,
+    () => new BoundedMap(mirrorLimits.mirrorTranslationsKept)
+  )
   const key = `${map.topicId}/${map.partition}/${side}/${offset}`
   const known = results.get(key)
   if (known !== undefined) return known
@@ -182,12 +184,8 @@ export const pageOffsetMaps = Effect.fnUntraced(function* (
       const nextPage = map.nextPage + fullPagesOf(map)
       const isTrimDue = (map.nextPage % TRIM_PAGES) + fullPagesOf(map) >= TRIM_PAGES
       // An unreadable page must not stop the paging, because the feed would then stop too.
-      const needed = isTrimDue
-        ? yield* Effect.orElseSucceed(
-            findPage(services, map, HERE, lowestUsedOffsetOf(log.state, state) - 1),
-            () => undefined
-          )
-        : undefined
+      const search = () => findPage(services, map, HERE, lowestUsedOffsetOf(log.state, state) - 1)
+      const needed = isTrimDue ? yield* Effect.orElseSucceed(search(), () => undefined) : undefined
       const { topicId, partition } = map
       return { topicId, partition, firstPage: needed?.number ?? map.firstPage, nextPage }
     }),

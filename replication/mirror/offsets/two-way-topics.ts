@@ -16,6 +16,7 @@ import { feedProgressOf } from "#core/log/features/feeds/feed-progress.ts"
 import { type LogState, type PartitionState, type TopicState } from "#core/log/state/log-state.ts"
 import { fedBackTopicsOf, linkOf, promotionOf, termOf } from "#core/log/features/ownership/topic-ownership.ts"
 import { copiedAtSeqOf } from "#core/model/copied-offset.ts"
+import { type PartitionPlace } from "#core/client/admin/list-offsets.ts"
 import { divergedOf, sourceNameOf } from "../mirrored-topic.ts"
 import { topicsOfMirror } from "../mirrors-in-log.ts"
 
@@ -33,6 +34,12 @@ export const syncedTopicsOf = (state: LogState, mirror: string): ReadonlyArray<T
 /** Returns the source's name for a mirror topic or a topic that is fed back. */
 export const sourceTopicOf = (state: LogState, topic: TopicState): string =>
   promotionOf(state, topic)?.sourceTopic ?? sourceNameOf(topic)
+
+/** Works like `sourcePlaceOf`, but also for a topic that is fed back. */
+export const syncedPlaceOf = (state: LogState, { topic, partition }: PartitionState): PartitionPlace => ({
+  topic: sourceTopicOf(state, topic),
+  partition
+})
 
 /** Returns the id that the source's topic had when it was mirrored or promoted, if the source has topic ids. */
 export const recordedIdOf = (state: LogState, topic: TopicState): string | undefined =>

@@ -5,22 +5,20 @@
  * source shows that it lacks them, so an unreachable source never hides them.
  */
 import { Effect } from "effect"
-import { listOffsetsAt } from "#core/client/admin/list-offsets.ts"
 import { feedProgressOf, progressSince } from "#core/log/features/feeds/feed-progress.ts"
 import { type LogState, type PartitionState, type TopicState } from "#core/log/state/log-state.ts"
 import { isMirrored, promotionOf } from "#core/log/features/ownership/topic-ownership.ts"
 import { promotedTopicsOf } from "../carry-over/late-ranges.ts"
-import { mirrorLimits } from "../limits.ts"
 import { type MirrorDocument } from "../document/mirror-document.ts"
 import { type Failure } from "../mirror-error.ts"
 import { type Observed } from "../status/mirror-report.ts"
 import { type OpenMirror } from "../mirror-services.ts"
-import { COPY_ADVICE, hasNewId, offsetsByPlace, placeText } from "../mirrored-topic.ts"
+import { COPY_ADVICE, hasNewId } from "../mirrored-topic.ts"
 import { topicsOfMirror } from "../mirrors-in-log.ts"
 import { sharedEndOf, toSourceRanges } from "../offsets/translation.ts"
 import { hasDiverged, recordedIdOf, sourceTopicOf, syncedTopicsOf } from "../offsets/two-way-topics.ts"
 import { findSourceGaps } from "./deleted-at-source.ts"
-import { findAbsentTopics, findSourceTopics } from "../source/source-cluster.ts"
+import { findAbsentTopics, findSourceTopics, withSourceOffsets } from "../source/source-cluster.ts"
 import { isIncluded, isSelected } from "../document/topic-patterns.ts"
 import { type OffsetRange } from "#core/log/format/partition.ts"
 
@@ -90,9 +88,8 @@ export const findRecoverable = Effect.fnUntraced(function* (
     const shared = topic.partitions.slice(0, original.partitions)
     return shared.map((state) => ({ topic: original.name, partition: state.partition, state }))
   })
-  const starts = offsetsByPlace(yield* listOffsetsAt(source, places, "earliest", mirrorLimits.mirrorQueryMs))
-  for (const { state, ...place } of places) {
-    const [start, lost] = [starts.get(placeText(place))!, lostRangesOf(log.state, state)]
+  for (const { state, offset: start } of yield* withSourceOffsets(source, places, "earliest")) {
+    const lost = lostRangesOf(log.state, state)
     const isKept = ({ baseOffset, nextOffset }: OffsetRange): boolean => nextOffset > Math.max(baseOffset, start)
     // Records that were carried over have no translation, so any lost range before the end of a carry-over may hold some.
     const { carriedOffset, detours } = log.state.offsetMaps.get(state.topic.topicId, state.partition)

@@ -17,29 +17,27 @@ import { promotionOf, unconfirmedMirrorOf } from "#core/log/features/ownership/t
 import { limits } from "#core/model/limits.ts"
 import { monotonicMs } from "#core/runtime/monotonic.ts"
 import { firstItemsText } from "#core/model/text/formatting.ts"
-import { pinIn } from "#core/model/topic-placement.ts"
-import { fetchOnce } from "#core/client/reading/fetch-once.ts"
+import { pinIn, pinnedRegionOf, PLACEMENT_CONFIG } from "#core/model/topic-placement.ts"
 import { offsetAt } from "#core/client/admin/topics.ts"
-import { effectiveTopicConfig } from "#core/config/topic-config.ts"
 import { abortSearchOf } from "#core/fetch/aborted-transactions.ts"
 import { type OffsetPair, progressSince } from "#core/log/features/feeds/feed-progress.ts"
 import { tryInSlices } from "#core/runtime/slices.ts"
 import { digestOfRecord } from "#core/records/compare-records.ts"
 import { type RecordCursor } from "#core/records/record-cursor.ts"
-import { ALL_BROKERS } from "#core/log/format/resource.ts"
 import { mirrorLimits } from "../limits.ts"
 import { type Failure, failureText, MirrorError } from "../mirror-error.ts"
-import { lostPinProblem } from "../document/mirror-placement.ts"
 import { type OpenMirror } from "../mirror-services.ts"
-import { mirrorIn, mirrorResource } from "../mirrors-in-log.ts"
+import { storedDocumentOf } from "../mirrors-in-log.ts"
 import { forgetPromotions, promotedOf, type PromotedTopic } from "../promotion/promoted-topics.ts"
-import { findSourceTopics } from "../source/source-cluster.ts"
+import { fetchAt, findSourceTopics } from "../source/source-cluster.ts"
 import { changeOwnership } from "./topic-changes.ts"
-import { isSelected } from "../document/topic-patterns.ts"
+import { isSelected, renamed } from "../document/topic-patterns.ts"
 import { type OffsetRange } from "../verify/compare-batches.ts"
 import { toLocalOffset } from "../offsets/translation.ts"
 import { loadCommitted, readMirrorPartition } from "../verify/verify.ts"
 import { eachCommittedRecord } from "./translated-ranges.ts"
+import { type MirrorDocument, pinnedSettings } from "../document/mirror-document.ts"
+import { effectiveConfigOf } from "../mirrored-topic.ts"
 
 interface Confirmation {
   readonly mirror: string
@@ -47,9 +45,6 @@ interface Confirmation {
   readonly patterns: ReadonlyArray<string>
   readonly isDryRun?: boolean
 }
-
-const isUnconfirmed = (topic: TopicState | undefined): boolean =>
-  topic !== undefined && unconfirmedMirrorOf(topic) !== undefined
 
 export const unconfirmedTopicsOf = (state: Pick<LogState, "topics">, mirror: string): ReadonlyArray<TopicState> =>
   state.topics().filter((topic) => unconfirmedMirrorOf(topic) === mirror)
@@ -123,8 +118,23 @@ const discardProblem = (state: LogState, mirror: string, topics: ReadonlyArray<T
   const inSnapshot = topics.find(({ topicId }) => state.snapshots.includes(topicId))
   if (inSnapshot !== undefined) return inSnapshotText(state, inSnapshot)
   const sourceNames = sourceNamesOf(state, mirror)
-  const { document } = mirrorIn(state.configsOf(mirrorResource(mirror)))!
+  const document = storedDocumentOf(state, mirror)!
   return topics.flatMap((topic) => lostPinProblem(document, topic, sourceNames.get(topic.name)) ?? [])[0]
+}
+
+/** Returns an error message if a topic was pinned after its promotion, and the mirror would not pin its next copy. */
+const lostPinProblem = (
+  document: MirrorDocument,
+  { name, configs }: Pick<TopicState, "name" | "configs">,
+  sourceTopic: string | undefined
+): string | undefined => {
+  const region = pinnedRegionOf(configs)
+  // The placement is inherited through the name, and the document's placement overrides it.
+  const keepsName = sourceTopic === undefined || renamed(document.topics.rename, sourceTopic) === name
+  const next = new Map([...(keepsName ? configs : []), ...pinnedSettings(document)])
+  if (region === undefined || pinnedRegionOf(next) === region) return undefined
+  const fix = keepsName ? `remove settings.${PLACEMENT_CONFIG} from` : "restore its name with topics.rename in"
+  return `topic ${name} is pinned to ${region}, but its next copy would not be: ${fix} the mirror file first`
 }
 
 /** The topics are deleted last, so that an interrupted command can select them again. */
@@ -136,8 +146,10 @@ const discardTopics = Effect.fnUntraced(function* (
   const sourceNames = sourceNamesOf(log.state, mirror)
   const isDue =
     ({ topicId }: TopicState): Precondition =>
-    (state) =>
-      isUnconfirmed(state.topicById(topicId)) ? [{ type: "topic", name: topicId }] : undefined
+    (state) => {
+      const topic = state.topicById(topicId)
+      return topic && unconfirmedMirrorOf(topic) !== undefined ? [{ type: "topic", name: topicId }] : undefined
+    }
   const sourceTopicOf = ({ name }: TopicState): string => sourceNames.get(name) ?? name
   const notes = topics.map((each) => ({ topicId: each.topicId, sourceTopic: sourceTopicOf(each), isDue: isDue(each) }))
   yield* forgetPromotions(log, mirror, notes)
@@ -226,8 +238,8 @@ const compareFrom = Effect.fnUntraced(function* (
   shared: OffsetPair,
   { place, sourceStart, sourceEnd, untilMs }: Search
 ): Effect.fn.Return<Unshared, Failure> {
-  const { mirrorMatchBytes: bytesMax, mirrorUnmatchedMax, mirrorQueryMs: timeoutMs } = mirrorLimits
-  const { timestampType } = effectiveTopicConfig(state.topic.configs, mirror.log.state.configsOf(ALL_BROKERS))
+  const { mirrorMatchBytes: bytesMax, mirrorUnmatchedMax } = mirrorLimits
+  const { timestampType } = effectiveConfigOf(mirror.log.state, state.topic)
   const [here, there, endOffset] = [new Unmatched(), new Unmatched(), state.highWatermark]
   const match = (record: RecordCursor, own: Unmatched, other: Unmatched): void => {
     const digest = digestOfRecord(record, timestampType === "append" ? 0 : record.timestamp)
@@ -244,8 +256,8 @@ const compareFrom = Effect.fnUntraced(function* (
     return nextOffset
   })
   const readThere = Effect.fnUntraced(function* (offset: number) {
-    const bounds = { partitionBytes: bytesMax, timeoutMs, isReadCommitted: true }
-    const { batches, nextOffset } = (yield* fetchOnce(mirror.source, [{ ...place, offset }], bounds))[0]!
+    const start = { ...place, offset }
+    const { batches, nextOffset } = yield* fetchAt(mirror.source, start, bytesMax, { isReadCommitted: true })
     yield* visitRecords(batches, constTrue, (record) => {
       if (record.offset >= offset) match(record, there, here)
     })

@@ -5,16 +5,15 @@
  * retention limit, because the two clusters never apply retention at the same moment.
  */
 import { Effect } from "effect"
-import { listOffsetsAt } from "#core/client/admin/list-offsets.ts"
 import { startOffsetOf } from "#core/log/features/shares/share-partition.ts"
 import { type PartitionState, type TopicState } from "#core/log/state/log-state.ts"
 import { plural } from "#core/model/text/formatting.ts"
-import { mirrorLimits } from "../limits.ts"
 import { type Failure } from "../mirror-error.ts"
 import { type OpenMirror } from "../mirror-services.ts"
-import { namesText, offsetsByPlace, placeText } from "../mirrored-topic.ts"
+import { namesText } from "../mirrored-topic.ts"
 import { sharedEndOf, toLocalOffset } from "../offsets/translation.ts"
-import { sourceTopicOf } from "../offsets/two-way-topics.ts"
+import { syncedPlaceOf } from "../offsets/two-way-topics.ts"
+import { withSourceOffsets } from "../source/source-cluster.ts"
 
 /** The source lacks the partition's offsets from its log start offset up to `nextOffset`. */
 interface Gap {
@@ -37,13 +36,11 @@ export const findSourceGaps = Effect.fnUntraced(function* (
   topics: ReadonlyArray<TopicState>
 ): Effect.fn.Return<ReadonlyMap<TopicState, ReadonlyArray<Gap>>, Failure> {
   const { log, source } = mirror
-  const places = topics.flatMap((topic) =>
-    topic.partitions.map((state) => ({ topic: sourceTopicOf(log.state, topic), partition: state.partition, state }))
-  )
-  const starts = offsetsByPlace(yield* listOffsetsAt(source, places, "earliest", mirrorLimits.mirrorQueryMs))
+  const places = topics
+    .flatMap(({ partitions }) => partitions)
+    .map((state) => ({ ...syncedPlaceOf(log.state, state), state }))
   const gaps: Array<Gap> = []
-  for (const { state, ...place } of places) {
-    const start = starts.get(placeText(place))!
+  for (const { state, offset: start } of yield* withSourceOffsets(source, places, "earliest")) {
     if (start === 0) continue
     const nextOffset = Math.min(yield* toLocalOffset(mirror, state, start), sharedEndOf(log.state, state))
     if (nextOffset > state.logStartOffset) gaps.push({ state, nextOffset })

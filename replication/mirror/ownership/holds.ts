@@ -80,3 +80,7 @@ export const liftExpiredHolds = Effect.fnUntraced(function* (
 export const awaitCondition = Effect.fnUntraced(function* (isMet: () => boolean): Effect.fn.Return<void> {
   while (!isMet()) yield* Effect.sleep(mirrorLimits.mirrorGatherMs)
 })
+
+/** Works like `awaitCondition`, but gives up after `timeoutMs`. */
+export const awaitConditionFor = (isMet: () => boolean, timeoutMs: number): Effect.Effect<void> =>
+  Effect.asVoid(Effect.timeoutOption(awaitCondition(isMet), timeoutMs))

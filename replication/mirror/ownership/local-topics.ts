@@ -50,11 +50,10 @@ export const nameConflictsOf = (
   return names.total === 0 ? undefined : { ...names, isConfirmed: observed !== undefined }
 }
 
-export const nameConflictLines = ({
-  nameConflicts
-}: {
+export const nameConflictLines = (status: {
   readonly nameConflicts?: NameConflicts | undefined
 }): ReadonlyArray<string> => {
+  const { nameConflicts } = status
   if (nameConflicts === undefined) return []
   const text = nameConflicts.isConfirmed
     ? "these topics exist in both clusters, and the source's records are not copied"

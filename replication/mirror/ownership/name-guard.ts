@@ -55,13 +55,9 @@ export const layer = (settings: Settings, checkPlacement: PlacementCheck) =>
           Effect.succeed<NameRefusal>({ owner: "unknown", message: `${failureText(error)}: try again` })
         )
         // A Metadata response has no field for the reason.
-        if (
-          refusal !== undefined &&
-          creation === "automatic" &&
-          limiter.admit(name, yield* monotonicMs) !== undefined
-        ) {
+        const isSilent = refusal !== undefined && creation === "automatic"
+        if (isSilent && limiter.admit(name, yield* monotonicMs) !== undefined)
           yield* logEvent("mirror.creation_refused", { topic: name, why: refusal.message })
-        }
         return refusal
       })
     })

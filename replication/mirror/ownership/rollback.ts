@@ -9,7 +9,6 @@
  * two owners.
  */
 import { Effect } from "effect"
-import { listOffsetsAt } from "#core/client/admin/list-offsets.ts"
 import { type FeedProgress, feedProgressOf } from "#core/log/features/feeds/feed-progress.ts"
 import { type LogState, type PartitionState, type TopicState } from "#core/log/state/log-state.ts"
 import { fedBackTopicsOf, isMirrored, promotionOf, termOf } from "#core/log/features/ownership/topic-ownership.ts"
@@ -20,7 +19,7 @@ import { mirrorLimits } from "../limits.ts"
 import { type Failure } from "../mirror-error.ts"
 import { type GroupSync } from "../status/mirror-report.ts"
 import { type OpenMirror } from "../mirror-services.ts"
-import { namesText, offsetsByPlace, placesOf, placeText } from "../mirrored-topic.ts"
+import { namesText } from "../mirrored-topic.ts"
 import { topicsOfMirror } from "../mirrors-in-log.ts"
 import { offsetForecastOf } from "../offsets/forecast.ts"
 import { awaitFedOffsets, feedGroups, findUnfedGroups, type OffsetFeeder } from "../offsets/group-feed.ts"
@@ -29,7 +28,7 @@ import { promotedOf } from "../promotion/promoted-topics.ts"
 import { feedShareGroups, unfedShareWarningsOf } from "../shares/share-sync.ts"
 import { type EventOf } from "./topic-changes.ts"
 import { isSelected } from "../document/topic-patterns.ts"
-import { awaitCondition, withHold } from "./holds.ts"
+import { awaitCondition, awaitConditionFor, withHold } from "./holds.ts"
 import {
   checkRollback,
   type FedTopic,
@@ -38,6 +37,7 @@ import {
   type RollbackCheck,
   stoppedFeedsOf
 } from "./rollback-checks.ts"
+import { withSourceOffsets } from "../source/source-cluster.ts"
 
 type Lines = ReadonlyArray<string>
 
@@ -117,11 +117,9 @@ const withoutWayBack = (state: LogState, mirror: string, patterns: ReadonlyArray
     return topic === undefined || isMirrored(topic) || promotionOf(state, topic)?.isFedBack ? [] : [name]
   })
   const why = "they were promoted without `reverse: true`, or their reverse feed was ended"
-  return names.length === 0
-    ? []
-    : [
-        `these topics have no way back, because ${why}: ${namesText(names.toSorted())}: leave them out with --exclude-topic`
-      ]
+  if (names.length === 0) return []
+  const list = namesText(names.toSorted())
+  return [`these topics have no way back, because ${why}: ${list}: leave them out with --exclude-topic`]
 }
 
 const describe = (state: LogState, topic: TopicState): RollbackTopic => {
@@ -182,10 +180,10 @@ const returnUnderHold = Effect.fnUntraced(function* (
     Effect.fnUntraced(function* (changeHeld) {
       // `mirror delete` pauses the mirror before it looks for holds, so one of the two commands sees the other.
       if (isRunning(document)(log.state) === undefined) return ["the mirror was paused or changed meanwhile: try again"]
-      const areEnded = awaitCondition(() => openTransactionsOf(log.state, fed).length === 0)
-      yield* Effect.timeoutOption(areEnded, mirrorRollbackTransactionsMs)
+      yield* awaitConditionFor(() => openTransactionsOf(log.state, fed).length === 0, mirrorRollbackTransactionsMs)
       const open = openTransactionsOf(log.state, fed)
-      if (open.length > 0) return [stillOpenText(open)]
+      const stillOpen = `did not end within ${mirrorRollbackTransactionsMs / 1_000} s: try again when they have ended`
+      if (open.length > 0) return [`the ${transactionsText(open)} ${stillOpen}`]
       awaited = "the reverse feed did not write the last records to the source"
       yield* awaitFed(log.state, fed)
       const stopped = stoppedFeedsOf(mirror, fed)
@@ -252,9 +250,6 @@ const awaitLastOffsets = (
   })
 }
 
-const stillOpenText = (transactionalIds: Lines): string =>
-  `the ${transactionsText(transactionalIds)} did not end within ${mirrorLimits.mirrorRollbackTransactionsMs / 1_000} s: try again when they have ended`
-
 type Ends = ReadonlyMap<PartitionState, FeedProgress>
 
 const findUnexpectedEnds = Effect.fnUntraced(function* (
@@ -262,25 +257,15 @@ const findUnexpectedEnds = Effect.fnUntraced(function* (
   fed: ReadonlyArray<FedTopic>,
   ends: Ends
 ): Effect.fn.Return<Lines, Failure> {
-  const places = fed.flatMap(({ topic, promotion }) => placesOf(promotion.sourceTopic, topic.partitions.length))
-  const found = yield* listOffsetsAt(source, places, "latest", mirrorLimits.mirrorQueryMs)
-  const actual = offsetsByPlace(found)
-  return fed
-    .flatMap(({ topic, promotion }) =>
-      topic.partitions.flatMap((state) => {
-        const { partition } = state
-        const [offset, expected] = [
-          actual.get(placeText({ topic: promotion.sourceTopic, partition })),
-          ends.get(state)?.sourceOffset
-        ]
-        return offset === expected
-          ? []
-          : [
-              `${topic.name}/${partition}: the source ends at offset ${offset} instead of ${expected}: see \`meridian mirror status ${document.name}\``
-            ]
-      })
-    )
-    .slice(0, mirrorLimits.mirrorProblemsShown)
+  const places = fed.flatMap(({ topic, promotion }) =>
+    topic.partitions.map((state) => ({ topic: promotion.sourceTopic, partition: state.partition, state }))
+  )
+  const lines = (yield* withSourceOffsets(source, places, "latest")).flatMap(({ state, partition, offset }) => {
+    const expected = ends.get(state)?.sourceOffset
+    if (offset === expected) return []
+    return `${state.topic.name}/${partition}: the source ends at offset ${offset} instead of ${expected}: see \`meridian mirror status ${document.name}\``
+  })
+  return lines.slice(0, mirrorLimits.mirrorProblemsShown)
 })
 
 /** Returns the event that turns a promoted topic into a mirror topic of the next term. */

@@ -1,13 +1,13 @@
 /** Compares the end offsets of mirror topics with those of their source. */
 import { Effect } from "effect"
 import { type ClusterError } from "#core/client/cluster.ts"
-import { listOffsetsAt, type PartitionOffset } from "#core/client/admin/list-offsets.ts"
+import { type PartitionOffset } from "#core/client/admin/list-offsets.ts"
 import { type TopicState } from "#core/log/state/log-state.ts"
 import { shiftOf } from "#core/log/features/ownership/topic-ownership.ts"
-import { mirrorLimits } from "../limits.ts"
 import { type OpenMirror } from "../mirror-services.ts"
 import { offsetsByPlace, placeText, sourcePlaceOf } from "../mirrored-topic.ts"
-import { awaitCondition } from "./holds.ts"
+import { awaitConditionFor } from "./holds.ts"
+import { withSourceOffsets } from "../source/source-cluster.ts"
 
 /** The number of records that each topic lacks. A topic has no entry if its lag is unknown. */
 export type Behind = ReadonlyMap<TopicState, number>
@@ -31,11 +31,10 @@ export const compareEnds = Effect.fnUntraced(function* (
   const mirrored = topics.flatMap(({ partitions }) =>
     partitions.map((state) => ({ ...sourcePlaceOf(state), state, copiedOffset: state.highWatermark - shiftOf(state) }))
   )
-  const ends = yield* listOffsetsAt(source, mirrored, "latest", mirrorLimits.mirrorQueryMs)
-  const endOffsets = offsetsByPlace(ends)
+  const ends = yield* withSourceOffsets(source, mirrored, "latest")
   const [behind, ahead] = [new Map<TopicState, number>(), new Set<TopicState>()]
-  for (const { state, copiedOffset, ...place } of mirrored) {
-    const records = endOffsets.get(placeText(place))! - copiedOffset
+  for (const { state, copiedOffset, offset } of ends) {
+    const records = offset - copiedOffset
     if (records < 0) ahead.add(state.topic)
     behind.set(state.topic, (behind.get(state.topic) ?? 0) + records)
   }
@@ -63,6 +62,6 @@ export const awaitCopied = Effect.fnUntraced(function* (
     while (lagging.length > 0 && lackOf(lagging.at(-1)!) === 0) lagging.pop()
     return lagging.length === 0
   }
-  yield* Effect.timeoutOption(awaitCondition(isCopied), timeoutMs)
+  yield* awaitConditionFor(isCopied, timeoutMs)
   return new Map(topics.map((topic) => [topic, lackOf(topic)]))
 })

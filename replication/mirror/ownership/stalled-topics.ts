@@ -18,7 +18,7 @@ interface Waiting {
 
 export const refuseIfStalled = Effect.fnUntraced(function* <Response extends Waiting>(
   cluster: Parameters<typeof collectReports>[0],
-  { mirror, isDryRun }: { readonly mirror: string; readonly isDryRun: boolean },
+  { name, isDryRun }: { readonly name: string; readonly isDryRun: boolean },
   response: Response
 ): Effect.fn.Return<Response> {
   const { log, directory } = cluster
@@ -26,7 +26,7 @@ export const refuseIfStalled = Effect.fnUntraced(function* <Response extends Wai
     behind > 0 ? (log.state.topicByName(topic) ?? []) : []
   )
   if (lagging.length === 0 || response.refusals.length > 0) return response
-  const reports = isDryRun ? [...(yield* collectReports(cluster, mirror)).reports.values()] : []
+  const reports = isDryRun ? [...(yield* collectReports(cluster, name)).reports.values()] : []
   const failures = new Map(reports.flatMap(failuresIn))
   const refusals = lagging.flatMap((topic) => {
     const why =
@@ -38,11 +38,7 @@ export const refuseIfStalled = Effect.fnUntraced(function* <Response extends Wai
   return { ...response, refusals: refusals.slice(0, mirrorLimits.mirrorProblemsShown) }
 })
 
-const failuresIn = ({
-  partitions,
-  feed,
-  problem
-}: MirrorReport): ReadonlyArray<readonly [string, string | undefined]> =>
+const failuresIn = ({ partitions, feed, problem }: MirrorReport) =>
   [
     ...partitions.map(
       ({ topic, trouble, lag }) => [topic, trouble ?? (lag === undefined ? problem : undefined)] as const

@@ -28,12 +28,6 @@ export const configsAfter = (topic: Pick<TopicState, "configs">, event: Ownershi
   return next === undefined ? topic.configs : withOwnership(topic.configs, next)
 }
 
-export const changeOwnership = (
-  log: Log,
-  topics: ReadonlyArray<TopicState>,
-  eventOf: EventOf
-): Effect.Effect<void, Failure> => changeTopics(log, topics, (topic) => configsAfter(topic, eventOf(topic)))
-
 /** Changes the notes of the topics that are still mirror topics. */
 export const updateLinks = (
   log: Log,
@@ -45,16 +39,16 @@ export const updateLinks = (
     return link && { kind: "note", notes: notesOf(link, topic) }
   })
 
-const changeTopics = Effect.fnUntraced(function* (
+export const changeOwnership = Effect.fnUntraced(function* (
   log: Log,
   topics: ReadonlyArray<TopicState>,
-  change: (topic: TopicState) => Configs
+  eventOf: EventOf
 ): Effect.fn.Return<void, Failure> {
   for (let conflicts = 0; conflicts < mirrorLimits.mirrorConflictsMax;) {
     const due = topics.flatMap(({ topicId }): Changes => {
       const topic = log.state.topicById(topicId)
       if (topic === undefined) return []
-      const [before, after] = [sortedConfigs(topic.configs), sortedConfigs(change(topic))]
+      const [before, after] = [sortedConfigs(topic.configs), sortedConfigs(configsAfter(topic, eventOf(topic)))]
       return areSameConfigs(before, after) ? [] : [{ topicId, before, after }]
     })
     if (due.length === 0) return

@@ -7,8 +7,6 @@
  */
 import { Effect } from "effect"
 import { constTrue } from "effect/Function"
-import { fetchOnce } from "#core/client/reading/fetch-once.ts"
-import { effectiveTopicConfig } from "#core/config/topic-config.ts"
 import { type PartitionState } from "#core/log/state/log-state.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
 import { isCarriedBatch } from "#core/records/carried-batch.ts"
@@ -16,12 +14,12 @@ import { digestOfRecord } from "#core/records/compare-records.ts"
 import { type RecordCursor } from "#core/records/record-cursor.ts"
 import { eachRecordInSlices } from "#core/records/record-slices.ts"
 import { type Comparison, type OffsetRange } from "../verify/compare-batches.ts"
-import { mirrorLimits } from "../limits.ts"
 import { type Failure, MirrorError } from "../mirror-error.ts"
 import { type OpenMirror } from "../mirror-services.ts"
 import { findPage, HERE, SOURCE, translateIn } from "../offsets/translation.ts"
 import { sourceTopicOf } from "../offsets/two-way-topics.ts"
-import { ALL_BROKERS } from "#core/log/format/resource.ts"
+import { effectiveConfigOf } from "../mirrored-topic.ts"
+import { fetchAt } from "../source/source-cluster.ts"
 
 /** Batches of the source, which contain its records for this cluster's offsets up to `nextOffset`. */
 export interface SourceRead {
@@ -44,11 +42,10 @@ export const readTranslated = Effect.fnUntraced(function* (
   const jumps = isResident ? map.jumps : (yield* findPage(mirror, map, HERE, offset))?.jumps
   if (jumps === undefined) return yield* new MirrorError({ message: `offset ${offset} has been deleted: try again` })
   const start = { topic: sourceTopic, partition, offset: translateIn(jumps, HERE, offset) }
-  const bounds = { partitionBytes: bytesMax, timeoutMs: mirrorLimits.mirrorQueryMs, isReadCommitted: true }
-  const [fetched] = yield* fetchOnce(source, [start], bounds)
+  const fetched = yield* fetchAt(source, start, bytesMax, { isReadCommitted: true })
   return {
-    batches: fetched!.batches,
-    nextOffset: Math.min(translateIn(jumps, SOURCE, fetched!.nextOffset), isResident ? Infinity : jumps.at(-2)!),
+    batches: fetched.batches,
+    nextOffset: Math.min(translateIn(jumps, SOURCE, fetched.nextOffset), isResident ? Infinity : jumps.at(-2)!),
     localOffsetOf: (sourceOffset) => {
       if (sourceOffset < start.offset) return undefined
       const local = translateIn(jumps, SOURCE, sourceOffset)
@@ -65,10 +62,7 @@ export function* eachCommittedRecord(
   isCommitted: IsCommitted,
   visit: (record: RecordCursor, isCarried: boolean) => void
 ): Generator<void, void> {
-  const ofRecords: Array<Buffer> = []
-  batchHeader.walkBatches(batches, (at, length) => {
-    if (!batchHeader.isControl(batches, at)) ofRecords.push(batches.subarray(at, at + length))
-  })
+  const ofRecords = batchHeader.splitBatches(batches).filter((batch) => !batchHeader.isControl(batch, 0))
   yield* eachRecordInSlices(ofRecords, (record, batch) => {
     if (!batchHeader.isTransactional(batch, 0) || isCommitted(batchHeader.producerId(batch, 0), record.offset))
       visit(record, isCarriedBatch(batch, 0))
@@ -85,7 +79,7 @@ export function* compareTranslated(
   { here, there }: { readonly here: { batches: Buffer; isCommitted: IsCommitted }; readonly there: SourceRead },
   { offset, endOffset }: OffsetRange
 ): Generator<void, Comparison> {
-  const { isCompacted, timestampType } = effectiveTopicConfig(topic.configs, log.state.configsOf(ALL_BROKERS))
+  const { isCompacted, timestampType } = effectiveConfigOf(log.state, topic)
   // With LogAppendTime, each cluster gives a record its own timestamp.
   const digestOf = (record: RecordCursor): string =>
     digestOfRecord(record, timestampType === "append" ? 0 : record.timestamp)

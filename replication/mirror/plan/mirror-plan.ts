@@ -90,16 +90,12 @@ export const buildPlan = (mirror: Mirror, input: CollectedReports, options: Plan
     (left, right) => STEPS.indexOf(left.step) - STEPS.indexOf(right.step) || (left.topic < right.topic ? -1 : 1)
   )
   const sync = syncOf(facts, topics.filter(isChosen))
+  const byStage = Map.groupBy(plans, (each) => each.stage)
   return {
     name,
     isPaused,
     time: isoTime(input.atMs),
-    stages: Object.fromEntries(
-      Array.from(
-        Map.groupBy(plans, (each) => each.stage),
-        ([stage, some]) => [stage, some.length]
-      )
-    ),
+    stages: Object.fromEntries(Array.from(byStage, ([stage, some]) => [stage, some.length])),
     ...(sync && { sync }),
     ...(facts.status.schemas && { schemas: facts.status.schemas }),
     problems: [...mirrorProblemsOf(facts, mirrored), ...awaited],
@@ -122,8 +118,9 @@ const gatherFacts = (mirror: Mirror, input: CollectedReports, options: PlanOptio
   const byTopic = <A extends { readonly topic: string }>(items: ReadonlyArray<A>) =>
     Map.groupBy(items, (each) => each.topic)
   return {
-    ...mirror,
     ...input,
+    document: mirror.document,
+    isPaused: mirror.isPaused,
     options,
     status,
     partitions: byTopic(reports.flatMap(({ partitions }) => partitions)),
@@ -283,9 +280,7 @@ const PAUSED: Finding = { step: "resume", blocker: "the mirror is paused" }
 const planTopic = (facts: Facts, given: TopicFacts): TopicPlan => {
   const { document, atMs, activeGroups, groupsWithMembers } = facts
   const { topic, sourceTopic, stage, sourceProducers } = given
-  const readers = (facts.readers.get(topic.topicId) ?? []).toSorted((left, right) =>
-    left.group < right.group ? -1 : 1
-  )
+  const readers = facts.readers.get(topic.topicId) ?? []
   const shares = facts.shareReaders.get(topic.name) ?? []
   const sharesThere = shares
     .filter((each) => each.hasMembersAtSource)
@@ -346,6 +341,7 @@ const readersByTopic = (state: Pick<LogState, "groups">): ReadonlyMap<string, Re
     const group = truncate(groupId)
     for (const [topicId, isCopied] of copied) readers.getOrInsert(topicId, []).push({ group, isCopied })
   }
+  for (const some of readers.values()) some.sort((left, right) => (left.group < right.group ? -1 : 1))
   return readers
 }
 

@@ -1,7 +1,6 @@
 /** Provides the plans and the blocked topics of all mirrors for the cluster status. */
 import { type CommitLog } from "#core/log/commit-log.ts"
-import { type BlockedForwarding } from "../forward/reports.ts"
-import { findBlockedTopics } from "../forward/reports.ts"
+import { type BlockedForwarding, findBlockedTopics } from "../forward/reports.ts"
 import { type NamedReport, reportsByMirror } from "../status/collected-reports.ts"
 import { mirrorLimits } from "../limits.ts"
 import { mirrorsOf } from "../mirrors-in-log.ts"

@@ -94,7 +94,7 @@ export interface Drained {
 
 export const unsealedOf = (
   { log, document }: Pick<OpenMirror, "log" | "document">,
-  patterns: ReadonlyArray<string>
+  patterns: ReadonlyArray<string> = []
 ): ReadonlyArray<TopicState> =>
   topicsOfMirror(log.state, document.name).filter((topic) => isSelected(patterns, topic.name) && !isSealed(topic))
 

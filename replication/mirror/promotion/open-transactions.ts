@@ -8,7 +8,6 @@
  */
 import { type TopicState } from "#core/log/state/log-state.ts"
 import { mirrorLimits } from "../limits.ts"
-import { isTransactional } from "../mirrored-topic.ts"
 import { producersText } from "../status/problems.ts"
 
 export interface TransactionOptions {
@@ -27,15 +26,6 @@ export const openTransactionText = (topic: TopicState): string => {
 
 export const pendingOffsetsText = (groupId: string): string =>
   `group ${groupId}: it has offsets in a transaction that is open at the source: ${ADVICE} to use its earlier offsets`
-
-/** Without the source, nothing shows whether all partitions and groups were copied up to the same transaction. */
-export const uncheckedTransactionWarnings = (topics: ReadonlyArray<TopicState>): ReadonlyArray<string> =>
-  topics
-    .filter(isTransactional)
-    .map(
-      ({ name }) =>
-        `topic ${name}: its last transactions may be copied only in part, and may not match the committed offsets of their groups`
-    )
 
 const openProducersOf = ({ partitions }: TopicState): ReadonlyArray<number> => [
   ...new Set(partitions.flatMap(({ transactions }) => [...(transactions?.open.keys() ?? [])]))

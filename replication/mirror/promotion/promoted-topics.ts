@@ -6,7 +6,7 @@
  * resources, because the size of each resource is limited.
  */
 import { Effect } from "effect"
-import { changeConfigs, sizeProblem } from "#core/log/change-configs.ts"
+import { sizeProblem } from "#core/log/change-configs.ts"
 import { type Precondition } from "#core/log/submit-while.ts"
 import { type CommitLog } from "#core/log/commit-log.ts"
 import { type LogState } from "#core/log/state/log-state.ts"
@@ -21,9 +21,9 @@ import { seedOf } from "#core/model/rendezvous.ts"
 import { errorCodes, errorName } from "#core/protocol/error-codes.ts"
 import { type Uuid } from "#core/model/uuid.ts"
 import { numbersIn, numbersText } from "#core/model/number-list.ts"
-import { MirrorError, requireDone } from "../mirror-error.ts"
-import { mirrorResource } from "../mirrors-in-log.ts"
-import { changeConfigsWhile, isAnyMirrored } from "../precondition.ts"
+import { MirrorError } from "../mirror-error.ts"
+import { mirrorResource, topicsOfMirror } from "../mirrors-in-log.ts"
+import { changeConfigsWhile, isAnyMirrored, storeConfigs, storeConfigsWhile } from "../precondition.ts"
 import { type Configure } from "#core/log/features/configs/format.ts"
 import { type ConfigResource } from "#core/log/format/resource.ts"
 
@@ -59,12 +59,8 @@ export const promotedOf = (
     for (const [sourceTopic, text] of state.configsOf(resourceOf(mirror, part))) {
       const [topic = "", offsets, aborted, topicId, sourceTopicId] = text.split(" ")
       const ends = { copiedOffsets: numbersIn(offsets), aborted: numbersIn(aborted) }
-      promoted.set(sourceTopic, {
-        topic,
-        sourceTopic,
-        ...ends,
-        ...(topicId !== undefined && { topicId, sourceTopicId })
-      })
+      const ids = topicId !== undefined && { topicId, sourceTopicId }
+      promoted.set(sourceTopic, { topic, sourceTopic, ...ends, ...ids })
     }
   }
   for (const record of lastPromotionsOf(state, mirror)) {
@@ -77,6 +73,9 @@ export const promotedOf = (
   }
   return promoted
 }
+
+export const isFullyPromoted = (state: LogState, mirror: string): boolean =>
+  topicsOfMirror(state, mirror).length === 0 && promotedOf(state, mirror).size > 0
 
 export const isNotPromoted =
   (mirror: string, sourceTopic: string): Precondition =>
@@ -126,15 +125,12 @@ export const addTopicIdToNote = (
   { sourceTopic }: PromotedTopic,
   topicId: Uuid
 ): Effect.Effect<void, MirrorError> =>
-  Effect.flatMap(
-    changeConfigs({ log }, resourceOf(mirror, partOf(sourceTopic)), (notes) => {
-      const note = notes.get(sourceTopic)
-      if (note?.split(" ").length !== FIELDS_WITHOUT_ID) return notes
-      const changed = new Map(notes).set(sourceTopic, `${note} ${topicId}`)
-      return sizeProblem(changed) === undefined ? changed : notes
-    }),
-    requireDone
-  )
+  storeConfigs({ log }, resourceOf(mirror, partOf(sourceTopic)), (notes) => {
+    const note = notes.get(sourceTopic)
+    if (note?.split(" ").length !== FIELDS_WITHOUT_ID) return notes
+    const changed = new Map(notes).set(sourceTopic, `${note} ${topicId}`)
+    return sizeProblem(changed) === undefined ? changed : notes
+  })
 
 const FIELDS_WITHOUT_ID = 3
 
@@ -151,8 +147,8 @@ export const forgetPromotions = Effect.fnUntraced(function* (
 ): Effect.fn.Return<void, MirrorError> {
   const forget = Effect.fnUntraced(function* ({ topicId, sourceTopic, isDue }: Forgotten) {
     const without = (notes: ReadonlyMap<string, string>) => new Map([...notes].filter(([key]) => key !== sourceTopic))
-    yield* requireDone(yield* changeConfigsWhile(log, isDue, resourceOf(mirror, partOf(sourceTopic)), without))
-    yield* requireDone(yield* changeConfigsWhile(log, isDue, promotionResourceOf(topicId), () => new Map()))
+    yield* storeConfigsWhile(log, isDue, resourceOf(mirror, partOf(sourceTopic)), without)
+    yield* storeConfigsWhile(log, isDue, promotionResourceOf(topicId), () => new Map())
   })
   // The notes that share a resource are changed one at a time.
   const parts = Map.groupBy(topics, ({ sourceTopic }) => partOf(sourceTopic)).values()

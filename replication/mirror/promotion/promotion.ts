@@ -26,7 +26,6 @@ import { isSealed, isTransactional, sourceNameOf } from "../mirrored-topic.ts"
 import { mayHaveForwarded, mirrorResource, mirrorsOf, topicsOfMirror } from "../mirrors-in-log.ts"
 import { isUnverified } from "../copy/missed-tombstones.ts"
 import { type OffsetForecast, offsetForecastOf } from "../offsets/forecast.ts"
-import { uncheckedTransactionWarnings } from "./open-transactions.ts"
 import { sealUnderHold } from "../ownership/held-seal.ts"
 import { liftExpiredHolds } from "../ownership/holds.ts"
 import { recordPromotions, recordRefusals } from "../ownership/promotion-records.ts"
@@ -128,13 +127,7 @@ const advance = Effect.fnUntraced(function* (
   return {
     ...found,
     warnings: options.isDryRun ? found.warnings : [...unprotectedWarnings(log, promoted), ...found.warnings],
-    pending: chosenOf(mirror, options).map((topic) => {
-      return {
-        topic: topic.name,
-        behind: isSealed(topic) ? 0 : behind.get(topic),
-        isTransactional: isTransactional(topic)
-      }
-    }),
+    pending: chosenOf(mirror, options).map((topic) => pendingOf(topic, isSealed(topic) ? 0 : behind.get(topic))),
     refusals,
     ...(options.isDryRun &&
       document.reverse === true && { forecasts: topics.map((topic) => offsetForecastOf(log.state, topic)) }),
@@ -153,6 +146,9 @@ const inPresentTerm = (topics: ReadonlyArray<TopicState>): ((topic: TopicState) 
 }
 
 const WITHOUT_SOURCE = {
+  tombstones: "the source may have dropped tombstones before they were copied, so deleted keys may live on here",
+  transactions:
+    "its last transactions may be copied only in part, and may not match the committed offsets of their groups",
   schemas:
     "the schemas were not checked: a record whose schema is not copied yet cannot be read until the source registry returns",
   forward:
@@ -161,28 +157,24 @@ const WITHOUT_SOURCE = {
     "if the source returns with records that were not copied, the reverse feed stops for their partitions, and a rollback is refused until they are carried over"
 } as const
 
-const undrained = ({ log, document }: Mirror, topics: ReadonlyArray<TopicState>): Drained => ({
-  topics,
-  isComplete: true,
-  behind: new Map(),
-  refusals: [],
-  warnings: topics
-    .filter(isUnverified)
-    .map(
-      ({ name }) =>
-        `topic ${name}: the source may have dropped tombstones before they were copied, so deleted keys may live on here`
+const undrained = ({ log, document }: Mirror, topics: ReadonlyArray<TopicState>): Drained => {
+  const linesOf = (isAffected: (topic: TopicState) => boolean, text: string): ReadonlyArray<string> =>
+    topics.filter(isAffected).map(({ name }) => `topic ${name}: ${text}`)
+  const warnings = [
+    ...linesOf(isUnverified, WITHOUT_SOURCE.tombstones),
+    ...linesOf((topic) => lacksSharedRecords(log.state, topic), LACKS_ABANDONED),
+    // Without the source, nothing shows whether all partitions and groups were copied up to the same transaction.
+    ...linesOf(isTransactional, WITHOUT_SOURCE.transactions),
+    ...(["schemas", "forward", "reverse"] as const).flatMap((field) =>
+      topics.length > 0 && document[field] ? WITHOUT_SOURCE[field] : []
     )
-    .concat(
-      topics
-        .filter((topic) => lacksSharedRecords(log.state, topic))
-        .map(({ name }) => `topic ${name}: ${LACKS_ABANDONED}`)
-    )
-    .concat(uncheckedTransactionWarnings(topics))
-    .concat(topics.length > 0 && document.schemas !== undefined ? [WITHOUT_SOURCE.schemas] : [])
-    .concat(topics.length > 0 && document.forward === true ? [WITHOUT_SOURCE.forward] : [])
-    .concat(topics.length > 0 && document.reverse === true ? [WITHOUT_SOURCE.reverse] : []),
-  groups: []
-})
+  ]
+  return { topics, isComplete: true, behind: new Map(), refusals: [], warnings, groups: [] }
+}
+
+export const pendingOf = (topic: TopicState, behind: number | undefined): Promotion["pending"][number] => {
+  return { topic: topic.name, behind, isTransactional: isTransactional(topic) }
+}
 
 const NO_TOPIC = { configs: new Map<string, string>() }
 
@@ -233,10 +225,8 @@ export const release = Effect.fnUntraced(function* (
 export const endExpiredHolds = Effect.fnUntraced(function* (services: MirrorServices): Effect.fn.Return<void, Failure> {
   const sealed = yield* liftExpiredHolds(services.log)
   for (const { document } of sealed.length === 0 ? [] : mirrorsOf(services.log.state)) {
-    yield* release(
-      { ...services, document },
-      sealed.filter((topic) => mirrorNameOf(topic) === document.name)
-    )
+    const own = sealed.filter((topic) => mirrorNameOf(topic) === document.name)
+    yield* release({ ...services, document }, own)
   }
 })
 

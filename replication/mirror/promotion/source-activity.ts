@@ -10,12 +10,12 @@ import { hash } from "node:crypto"
 import { Effect, Schema } from "effect"
 import { type ClusterError } from "#core/client/cluster.ts"
 import { findGroupsWithMembers } from "#core/client/admin/groups.ts"
-import { listOffsetsAt, offsetsSince, type PartitionOffset } from "#core/client/admin/list-offsets.ts"
+import { listOffsetsAt, type PartitionOffset } from "#core/client/admin/list-offsets.ts"
 import { type FetchedOnce, fetchOnce } from "#core/client/reading/fetch-once.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
 import { monotonicMs } from "#core/runtime/monotonic.ts"
 import { type IsSwitched, type SwitchedWrite } from "../forward/switched-producers.ts"
-import { sampleBatches, withProducers } from "../source/batch-sample.ts"
+import { findActivePartitions, sampleBatches, withProducers } from "../source/batch-sample.ts"
 import { mirrorLimits } from "../limits.ts"
 import { type OpenMirror } from "../mirror-services.ts"
 import { offsetsByPlace, placeText } from "../mirrored-topic.ts"
@@ -94,11 +94,7 @@ export const findRecentWrites = Effect.fnUntraced(function* (
   ends: ReadonlyArray<PartitionOffset>
 ): Effect.fn.Return<ReadonlyArray<RecentWrites>, ClusterError> {
   const sinceMs = Math.floor(log.databaseMs() - mirrorLimits.mirrorRecentWritesMs)
-  const endOffsets = offsetsByPlace(ends)
-  const recent = (yield* offsetsSince(source, ends, sinceMs, mirrorLimits.mirrorQueryMs))
-    .map((first) => ({ ...first, records: (endOffsets.get(placeText(first)) ?? 0) - first.offset }))
-    .filter(({ records }) => records > 0)
-    .toSorted((left, right) => right.records - left.records)
+  const recent = yield* findActivePartitions(source, ends, sinceMs, mirrorLimits.mirrorQueryMs)
   return yield* Effect.forEach(
     Map.groupBy(recent, ({ topic }) => topic),
     Effect.fnUntraced(function* ([topic, partitions], index) {

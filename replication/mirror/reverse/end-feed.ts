@@ -22,7 +22,7 @@ import { type Configure } from "#core/log/features/configs/format.ts"
 export const endFeeds = (
   log: CommitLog["Service"],
   topics: ReadonlyArray<TopicState>,
-  { isDryRun } = { isDryRun: false }
+  { isDryRun }: { readonly isDryRun: boolean }
 ): Effect.Effect<void, Failure> =>
   Effect.forEach(topics, (topic) => (isDryRun ? checkNotHeld(topic) : endFeed(log, topic)), {
     concurrency: mirrorLimits.mirrorRecordsAtOnce,

@@ -4,7 +4,7 @@
  * Partitions are assigned like those that the mirror copies. It is harmless if two agents feed the same partition,
  * because the source accepts each sequence number once, and the log accepts each revision of the progress once.
  */
-import { Effect, FiberSet, Latch, type Scope } from "effect"
+import { Effect, FiberSet, Latch } from "effect"
 import { feedProgressOf, progressSince } from "#core/log/features/feeds/feed-progress.ts"
 import { type LogState, type PartitionState } from "#core/log/state/log-state.ts"
 import {
@@ -34,23 +34,18 @@ import { feedLimits } from "./limits.ts"
 import { type OrProblem } from "#core/model/problem.ts"
 import { runUntilDefect } from "#core/runtime/background-task.ts"
 import { runRecordJob } from "#core/runtime/record-jobs.ts"
+import { sumOf } from "#core/model/collections/sum-of.ts"
 import { type Outgoing, outgoingJob } from "./outgoing-batches.ts"
 import { sendForever } from "./sender.ts"
 import { checkForever } from "./source-check.ts"
 import { feedStopText } from "./stop-text.ts"
 import { submitFeedUpdates } from "./stored-progress.ts"
 
-export interface Feeder {
-  /** Runs forever, unless it hits a defect. */
-  readonly run: Effect.Effect<unknown>
-  /** Returns undefined if this agent has fed nothing, and has no partition to feed. */
-  readonly report: () => FeedReport | undefined
-}
-
-/** The feed needs a client of its own, because its large requests would delay those of the mirror's other work. */
-export const makeFeeder = Effect.fnUntraced(function* (
-  mirror: OpenMirror
-): Effect.fn.Return<Feeder, never, Scope.Scope> {
+/**
+ * The feed needs a client of its own, because its large requests would delay those of the mirror's other work. Its `run`
+ * never ends, unless it hits a defect.
+ */
+export const makeFeeder = Effect.fnUntraced(function* (mirror: OpenMirror) {
   const { log, document, clock } = mirror
   const [fibers, byState] = [yield* FiberSet.make<unknown, never>(), new Map<PartitionState, FedPartition>()]
   const feeding: Feeding = {
@@ -65,12 +60,11 @@ export const makeFeeder = Effect.fnUntraced(function* (
   }
   const limit = yield* makeByteLimit(mirror, (effect) => {
     const updates = effect.kind === "feed-advanced" ? effect.updates : []
-    return updates.reduce((sum, { topicId, partition, bytes }) => {
+    return sumOf(updates, ({ topicId, partition, bytes }) => {
       const state = log.state.topicById(topicId)?.partitions[partition]
-      return state === undefined || byState.has(state) || lastPromotionOf(log.state, topicId)?.mirror !== document.name
-        ? sum
-        : sum + bytes
-    }, 0)
+      const isOfOther = state !== undefined && !byState.has(state)
+      return isOfOther && lastPromotionOf(log.state, topicId)?.mirror === document.name ? bytes : 0
+    })
   })
   const stop = log.onApplied(() => void (byState.size > 0 && feeding.wake.read.openUnsafe()))
   yield* Effect.addFinalizer(() => Effect.sync(stop))
@@ -87,7 +81,7 @@ export const makeFeeder = Effect.fnUntraced(function* (
   ]
   return {
     run: Effect.raceAllFirst(loops),
-    report: () => {
+    report: (): FeedReport | undefined => {
       if (byState.size === 0 && feeding.fed.bytes === 0) return undefined
       const partitions = Array.from(byState, ([{ topic, partition }, each]) => {
         const lagSeconds = Math.max(0, log.databaseMs() - (each.waitingSinceMs ?? Infinity)) / 1_000
@@ -233,10 +227,8 @@ const store = Effect.fnUntraced(function* (feeding: Feeding) {
   const changed = stored.filter(({ partition, update }) => partition.stored.stop?.kind !== update.progress.stop?.kind)
   for (const { partition, update } of stored) partition.noteStored(update)
   feeding.wake.read.openUnsafe()
-  for (const {
-    partition: { state },
-    update
-  } of changed.slice(0, mirrorLimits.mirrorProblemsShown)) {
+  for (const { partition, update } of changed.slice(0, mirrorLimits.mirrorProblemsShown)) {
+    const { state } = partition
     const facts = { mirror: document.name, topic: state.topic.name, partition: state.partition }
     const why = feedStopText(document.name, state, update.progress)
     yield* why === undefined

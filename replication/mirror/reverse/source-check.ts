@@ -7,7 +7,6 @@
  */
 import { Effect, Semaphore } from "effect"
 import { type View } from "#core/client/cluster.ts"
-import { fetchOnce } from "#core/client/reading/fetch-once.ts"
 import { leaderIn } from "#core/client/leaders.ts"
 import { listOffsetsAt } from "#core/client/admin/list-offsets.ts"
 import { createPartitions, offsetAt } from "#core/client/admin/topics.ts"
@@ -32,6 +31,7 @@ import { PositionWalk, type Step } from "./position-walk.ts"
 import { removedText, scanSource } from "./source-scan.ts"
 import { producersText } from "../status/problems.ts"
 import { recreatedOrTruncatedStop, recreatedStop, refusalText } from "./stop-text.ts"
+import { fetchAt } from "../source/source-cluster.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
 
 type Partitions = ReadonlyArray<FedPartition>
@@ -104,15 +104,10 @@ const destinationOf = (
   partition: FedPartition
 ): Route["leader"] | string | undefined => {
   const { place } = partition
-  const {
-    errorCode = errorCodes.UNKNOWN_TOPIC_OR_PARTITION,
-    topicId = UUID_ZERO,
-    leaders = []
-  } = view.topics.get(place.topic) ?? {}
-  if (
-    errorCode === errorCodes.UNKNOWN_TOPIC_OR_PARTITION ||
-    (errorCode !== errorCodes.NONE && !isRetriable(errorCode))
-  ) {
+  const known = view.topics.get(place.topic)
+  const { errorCode = errorCodes.UNKNOWN_TOPIC_OR_PARTITION, topicId = UUID_ZERO, leaders = [] } = known ?? {}
+  const isRefused = errorCode !== errorCodes.NONE && !isRetriable(errorCode)
+  if (errorCode === errorCodes.UNKNOWN_TOPIC_OR_PARTITION || isRefused) {
     partition.doubt({ kind: "refused", detail: refusalText(errorCode, place.topic) }, nowMs())
   } else if (errorCode !== errorCodes.NONE) {
     partition.fail(`Metadata at the source: ${errorName(errorCode)}`, nowMs())
@@ -145,8 +140,7 @@ const checkAtLeader = Effect.fnUntraced(function* (checking: Checking, view: Vie
   const { source, nowMs } = checking
   const [startedMs, before] = [nowMs(), partitions.map(({ position }) => position.sourceOffset)]
   const places = partitions.map(({ place }) => place)
-  const found = yield* listOffsetsAt(source, places, "latest", mirrorLimits.mirrorRequestMs)
-  const ends = offsetsByPlace(found)
+  const ends = offsetsByPlace(yield* listOffsetsAt(source, places, "latest", mirrorLimits.mirrorRequestMs))
   const compare = Effect.fnUntraced(function* (partition: FedPartition, index: number) {
     const stop = index < mirrorLimits.mirrorFeedHistoriesMax ? yield* findRecreation(checking, partition) : undefined
     if (stop !== undefined) return partition.doubt(stop, nowMs())
@@ -244,11 +238,10 @@ const catchUp = Effect.fnUntraced(function* (
 
 /** Fetches from the offset, or from the source's log start if that is later. */
 const fetchFrom = Effect.fnUntraced(function* ({ source }: Feeding, { place }: FedPartition, offset: number) {
-  const bounds = { partitionBytes: feedLimits.scanBytes, timeoutMs: mirrorLimits.mirrorQueryMs }
-  const { batches } = (yield* fetchOnce(source, [{ ...place, offset }], bounds))[0]!
+  const { batches } = yield* fetchAt(source, { ...place, offset }, feedLimits.scanBytes)
   if (batches.length > 0) return batches
-  const start = yield* offsetAt(source, place, "earliest", bounds.timeoutMs)
-  return start <= offset ? batches : (yield* fetchOnce(source, [{ ...place, offset: start }], bounds))[0]!.batches
+  const start = yield* offsetAt(source, place, "earliest", mirrorLimits.mirrorQueryMs)
+  return start <= offset ? batches : (yield* fetchAt(source, { ...place, offset: start }, feedLimits.scanBytes)).batches
 })
 
 /** Returns the step over the next `count` committed records in this cluster, or the reason why they are lost. */
@@ -320,10 +313,7 @@ const isOfLostFeed = Effect.fnUntraced(function* (
 })
 
 /** Returns the first batch's first record at or after the offset. A source may change timestamps and headers. */
-const findRecord = (
-  batches: Buffer,
-  fromOffset: number
-): { readonly offset: number; readonly digest: string } | undefined => {
+const findRecord = (batches: Buffer, fromOffset: number) => {
   const cursor = new RecordCursor()
   for (cursor.open(batches); cursor.next();) {
     if (cursor.offset >= fromOffset) return { offset: cursor.offset, digest: digestOfRecord(cursor, 0, 0) }

@@ -5,9 +5,8 @@ import { monotonicMs } from "#core/runtime/monotonic.ts"
 import { type MirrorDocument } from "../document/mirror-document.ts"
 import { type Failure } from "../mirror-error.ts"
 import { type MirrorServices } from "../mirror-services.ts"
-import { isTransactional } from "../mirrored-topic.ts"
 import { unsealedOf } from "../promotion/drain.ts"
-import { type Promotion } from "../promotion/promotion.ts"
+import { pendingOf, type Promotion } from "../promotion/promotion.ts"
 import { forbiddenRegistry } from "../source/allowed-secrets.ts"
 import { collectReports } from "../status/collected-reports.ts"
 import { schemaLimits } from "./limits.ts"
@@ -52,11 +51,7 @@ export const afterSchemaPass = Effect.fnUntraced(function* (
   const last = control?.observed?.schemas
   const isFinished = last !== undefined && last.seq >= seq
   const schemas = { seq, isWaiting: !isFinished && control !== undefined && schemasSince !== undefined }
-  const pending = unsealed.map((topic) => ({
-    topic: topic.name,
-    behind: undefined,
-    isTransactional: isTransactional(topic)
-  }))
+  const pending = unsealed.map((topic) => pendingOf(topic, undefined))
   const unchanged: Promotion = { pending, refusals: [], promoted: [], groups: [], warnings: [], schemas }
   if (schemas.isWaiting) return unchanged
   const problem = isFinished

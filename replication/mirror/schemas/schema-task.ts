@@ -6,17 +6,18 @@
  * mirror has topics again, as after a rollback.
  */
 import { Effect } from "effect"
-import { MIRROR_PREFIX } from "#core/log/features/ownership/reserved-names.ts"
+import { type CommandRefused, invalid } from "#core/server/cluster-commands.ts"
 import { type LogEffect } from "#core/log/format/effect.ts"
 import { type ConfigResource } from "#core/log/format/resource.ts"
 import { type LogState } from "#core/log/state/log-state.ts"
 import { isoTime } from "#core/model/text/formatting.ts"
-import { MirrorError, requireDone } from "../mirror-error.ts"
+import { mirrorResource } from "#core/log/features/ownership/reserved-names.ts"
+import { MirrorError } from "../mirror-error.ts"
 import { type OpenMirror } from "../mirror-services.ts"
-import { type Mirror as StoredMirror, topicsOfMirror } from "../mirrors-in-log.ts"
+import { type Mirror as StoredMirror } from "../mirrors-in-log.ts"
 import { type SchemaStatus } from "../plan/plan-document.ts"
-import { changeConfigsWhile, isRunning } from "../precondition.ts"
-import { promotedOf } from "../promotion/promoted-topics.ts"
+import { isRunning, storeConfigsWhile } from "../precondition.ts"
+import { isFullyPromoted } from "../promotion/promoted-topics.ts"
 import { type ControlReport } from "../status/mirror-report.ts"
 import { adaptToApicurio } from "./apicurio.ts"
 import { copySchemas } from "./copy-pass.ts"
@@ -28,26 +29,28 @@ import { type SchemasSection, type Side } from "./schemas-section.ts"
 type Mirror = Omit<OpenMirror, "source">
 
 /** The note has either the key `ended`, or `request` with a random id that changes for each request of a pass. */
-const noteResource = (name: string): ConfigResource => ({ type: "broker", name: `${MIRROR_PREFIX}${name}/schemas` })
+const noteResource = (name: string): ConfigResource => mirrorResource(`${name}/schemas`)
 
 const writeNote = ({ log, document }: Mirror, note: Record<string, string>): Effect.Effect<void, MirrorError> =>
-  changeConfigsWhile(log, isRunning(document), noteResource(document.name), () => new Map(Object.entries(note))).pipe(
-    Effect.flatMap(requireDone)
-  )
+  storeConfigsWhile(log, isRunning(document), noteResource(document.name), () => new Map(Object.entries(note)))
 
 /** Makes the task start a pass as soon as it is idle. Returns a seq that no earlier pass has seen at its start. */
 export const requestPass = (mirror: Mirror): Effect.Effect<number, MirrorError> =>
   Effect.map(writeNote(mirror, { request: mirror.entropy.uuid() }), () => mirror.log.state.seq)
 
-const isPromoted = (state: LogState, name: string): boolean =>
-  topicsOfMirror(state, name).length === 0 && promotedOf(state, name).size > 0
-
 const hasEnded = (state: LogState, name: string): boolean =>
-  state.configsOf(noteResource(name)).has("ended") && isPromoted(state, name)
+  state.configsOf(noteResource(name)).has("ended") && isFullyPromoted(state, name)
 
-/** Whether the pass that follows the last promotion is still missing. */
-export const awaitsLastPass = (state: LogState, { document, isPaused }: StoredMirror): boolean =>
-  document.schemas !== undefined && !isPaused && isPromoted(state, document.name) && !hasEnded(state, document.name)
+/** Refuses the deletion of a mirror while the pass that follows its last promotion is missing. */
+export const requireLastPass = (
+  state: LogState,
+  { document: { name, schemas }, isPaused }: StoredMirror
+): Effect.Effect<void, CommandRefused> =>
+  schemas !== undefined && !isPaused && isFullyPromoted(state, name) && !hasEnded(state, name)
+    ? invalid(
+        `mirror ${name} has not copied the last schemas yet: see \`meridian mirror status\`, or remove \`schemas\` from its file`
+      )
+    : Effect.void
 
 export const schemaStatusOf = (state: LogState, mirror: StoredMirror, control?: ControlReport): SchemaStatus => {
   if (hasEnded(state, mirror.document.name)) return { state: "ended" }
@@ -65,11 +68,11 @@ export const makeSchemaTask = (mirror: Mirror, section: SchemasSection) => {
       adaptToApicurio(makeRegistry(client), client)
     )
   const copy = Effect.gen(function* () {
-    const wasPromoted = isPromoted(log.state, document.name)
+    const wasPromoted = isFullyPromoted(log.state, document.name)
     if (log.state.configsOf(note).has("ended")) yield* writeNote(mirror, {})
     const [source, target] = [yield* open("source"), yield* open("target")]
     const copied = yield* copySchemas({ source, target, exclude: section.exclude ?? [], isPromoted: wasPromoted })
-    if (wasPromoted && isPromoted(log.state, document.name)) yield* writeNote(mirror, { ended: "true" })
+    if (wasPromoted && isFullyPromoted(log.state, document.name)) yield* writeNote(mirror, { ended: "true" })
     return copied
   })
   const orElse = () => new MirrorError({ message: `a pass has not finished within ${schemaPassMsMax} ms` })

@@ -13,7 +13,7 @@ import { type Failure } from "../mirror-error.ts"
 import { hasNewId, offsetsByPlace, placeText } from "../mirrored-topic.ts"
 import { findRecreated } from "../offsets/source-checks.ts"
 import { sharedEndOf, toLocalOffset, toSourceOffset } from "../offsets/translation.ts"
-import { hasDiverged, recordedIdOf, sourceTopicOf } from "../offsets/two-way-topics.ts"
+import { hasDiverged, recordedIdOf, syncedPlaceOf } from "../offsets/two-way-topics.ts"
 import { CONTESTED } from "./group-note.ts"
 import { type GroupRound } from "./group-round.ts"
 import { type Comparison, type LocalStart } from "./offset-rules.ts"
@@ -66,7 +66,7 @@ export const comparePartitions = Effect.fnUntraced(function* (
   const byPlace = new Map(found.map((each) => [placeText(each), each]))
   const compared: Array<ComparedPartition> = []
   for (const state of read.flatMap(({ partitions }) => partitions)) {
-    const place = placeText({ topic: sourceTopicOf(log.state, state.topic), partition: state.partition })
+    const place = placeText(syncedPlaceOf(log.state, state))
     const start = byPlace.get(place)
     const end = ends.get(place)
     // The end is read before the translation, which is only an estimate beyond it.

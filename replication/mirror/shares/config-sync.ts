@@ -8,8 +8,8 @@ import { type ConfigDefinition, shownValue } from "#core/config/config-definitio
 import { GROUP_CONFIGS, groupConfigsProblem, groupDefaultOf } from "#core/config/group-config.ts"
 import { ALL_BROKERS } from "#core/log/format/resource.ts"
 import { mirrorLimits } from "../limits.ts"
-import { type Failure, requireDone } from "../mirror-error.ts"
-import { changeConfigsWhile } from "../precondition.ts"
+import { type Failure } from "../mirror-error.ts"
+import { storeConfigsWhile } from "../precondition.ts"
 import { carriedGroupConfigs } from "../sync/carried-configs.ts"
 import { type GroupRound, isRefusal, refusalText } from "./group-round.ts"
 
@@ -20,11 +20,8 @@ const CONFIGS = GROUP_CONFIGS.filter(({ name }) => name.startsWith("share."))
 /** Returns a warning for each config that cannot be synced. */
 export const syncConfigs = (round: GroupRound, mayFeed: boolean): Effect.Effect<Warnings, Failure> =>
   Effect.gen(function* () {
-    const found = yield* fetchConfigs(
-      round.source,
-      { type: "group", name: round.groupId },
-      mirrorLimits.mirrorRequestMs
-    )
+    const resource = { type: "group", name: round.groupId } as const
+    const found = yield* fetchConfigs(round.source, resource, mirrorLimits.mirrorRequestMs)
     const cluster = round.log.state.configsOf(ALL_BROKERS)
     const { notCarried } = carriedGroupConfigs(found, { isShareGroup: true, cluster })
     const synced = CONFIGS.filter(({ name }) => !notCarried.some((left) => left.name === name))
@@ -37,9 +34,6 @@ export const syncConfigs = (round: GroupRound, mayFeed: boolean): Effect.Effect<
       Effect.succeed([`its configs are not synced: ${refusalText(refusal, "DescribeConfigs")}`])
     )
   )
-
-const notCopiedText = (name: string, value: string | null, reason: string): string =>
-  `${name}${value === null ? "" : `=${value}`} is not copied: ${reason}`
 
 const syncConfig = Effect.fnUntraced(function* (
   round: GroupRound,
@@ -73,9 +67,9 @@ const syncConfig = Effect.fnUntraced(function* (
     return current.get(name) === own ? configs : current
   }
   const problem = groupConfigsProblem(changed(log.state.configsOf(resource)), cluster)
-  if (problem !== undefined) return [notCopiedText(name, there, problem)]
+  if (problem !== undefined) return [`${name}=${there} is not copied: ${problem}`]
   if (round.isDryRun) return []
-  yield* requireDone(yield* changeConfigsWhile(log, note.isCurrent, resource, changed))
+  yield* storeConfigsWhile(log, note.isCurrent, resource, changed)
   return agree(there)
 })
 

@@ -109,14 +109,8 @@ export const decideOffsets = (comparison: Comparison): Decision => {
   return { ...unchanged, behindHere: raised.behindHere ?? "a copy would deliver jobs again that were finished here" }
 }
 
-const decideWithoutSource = ({
-  here,
-  there,
-  noted,
-  logStartOffset,
-  hasRunHere,
-  isTopicReadThere
-}: Comparison): Decision => {
+const decideWithoutSource = (comparison: Comparison): Decision => {
+  const { here, there, noted, logStartOffset, hasRunHere, isTopicReadThere } = comparison
   // Kafka does not reveal where a group started until a job is acknowledged, so any record may be an unfinished job.
   if (here === undefined) return { copy: logStartOffset, noted: undefined }
   if (there === "unset" && noted?.there !== undefined) {

@@ -9,7 +9,7 @@ import { toOutcome } from "#core/groups/shares/share-errors.ts"
 import { mirrorLimits } from "../limits.ts"
 import { type Failure, failureText, requireDone } from "../mirror-error.ts"
 import { isSettled, noteWrites, writeOf } from "../offsets/sent-offsets.ts"
-import { sourceTopicOf } from "../offsets/two-way-topics.ts"
+import { syncedPlaceOf } from "../offsets/two-way-topics.ts"
 import { type ComparedPartition, placeOf, shareOf, storedStartOf } from "./comparison.ts"
 import { CONTESTED } from "./group-note.ts"
 import { type GroupRound, isFed, isRefusal, refusalText } from "./group-round.ts"
@@ -67,11 +67,7 @@ const feed = Effect.fnUntraced(function* (
   const writeId = entropy.uuid()
   const writes = steps.map(({ state, decision }) => writeOf(placeOf(round, state), decision.feed!, writeId))
   yield* noteWrites(round, "sending", writes)
-  const offsets = steps.map(({ state: { topic, partition }, decision }) => ({
-    topic: sourceTopicOf(log.state, topic),
-    partition,
-    offset: decision.feed!
-  }))
+  const offsets = steps.map(({ state, decision }) => ({ ...syncedPlaceOf(log.state, state), offset: decision.feed! }))
   let mayBeDelayed = false
   const request = { groupId, timeoutMs: mirrorLimits.mirrorRequestMs, onFailedRequest: () => (mayBeDelayed = true) }
   const result = yield* Effect.result(alterStartOffsets(source, request, offsets))

@@ -107,23 +107,16 @@ const syncGroup = Effect.fnUntraced(function* (
 ): Effect.fn.Return<GroupReport, Failure> {
   const { epoch = 0, members = [] } = given.log.state.shares.group(given.groupId) ?? {}
   const read = { readAtSeq: given.log.state.seq, readAtMs: given.log.databaseMs() }
-  const round = {
-    ...given,
-    ...read,
-    epoch,
-    hasMembersHere: members.length > 0,
-    note: new GroupNote(given, given.groupId)
-  }
+  const note = new GroupNote(given, given.groupId)
+  const round = { ...given, ...read, epoch, hasMembersHere: members.length > 0, note }
   const partitions = yield* comparePartitions(round, topics)
   if (partitions.length === 0) return { copied: undefined, fed: undefined, warnings: [], readers: [] }
   const problem = creationProblem(round)
   if (problem !== undefined) return unsynced(problem, false)
   const offsets = yield* syncOffsets(round, partitions)
   if (!round.isDryRun) yield* Effect.andThen(round.note.store(), endWrites(round, offsets))
-  const warnings = yield* syncConfigs(
-    round,
-    partitions.some(({ state }) => isFed(round, state.topic))
-  )
+  const mayFeed = partitions.some(({ state }) => isFed(round, state.topic))
+  const warnings = yield* syncConfigs(round, mayFeed)
   if (!round.isDryRun) yield* round.note.store()
   const report = yield* reportGroup(round, offsets)
   return { ...report, warnings: [...report.warnings, ...warnings] }

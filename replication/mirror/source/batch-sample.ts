@@ -1,12 +1,13 @@
 /** Reads the headers of a few batches of a source partition, to find out which producers write to it. */
 import { Effect } from "effect"
 import { type Cluster, type ClusterError } from "#core/client/cluster.ts"
-import { fetchOnce } from "#core/client/reading/fetch-once.ts"
-import { type PartitionOffset } from "#core/client/admin/list-offsets.ts"
+import { offsetsSince, type PartitionOffset } from "#core/client/admin/list-offsets.ts"
 import { isPlaceholder } from "#core/fetch/end-marker.ts"
 import * as batchHeader from "#core/records/batch-header.ts"
 import { markerOf } from "#core/records/transaction-marker.ts"
 import { mirrorLimits } from "../limits.ts"
+import { fetchAt } from "./source-cluster.ts"
+import { offsetsByPlace, placeText } from "../mirrored-topic.ts"
 
 export interface SampledBatch {
   readonly baseOffset: number
@@ -23,8 +24,7 @@ export const sampleBatches = Effect.fnUntraced(function* (
   source: Cluster,
   from: PartitionOffset
 ): Effect.fn.Return<ReadonlyArray<SampledBatch>, ClusterError> {
-  const bounds = { partitionBytes: mirrorLimits.mirrorSampleBytes, timeoutMs: mirrorLimits.mirrorQueryMs }
-  const { batches } = (yield* fetchOnce(source, [from], bounds))[0]!
+  const { batches } = yield* fetchAt(source, from, mirrorLimits.mirrorSampleBytes)
   const sampled: Array<SampledBatch> = []
   batchHeader.walkBatches(batches, (at) => {
     if (isPlaceholder(batches, at)) return
@@ -52,3 +52,17 @@ export const withProducers = (
   const ids = batches.flatMap(({ producerId, marker }) => (marker === "aborted" ? [] : [producerId]))
   return [...new Set([...known, ...ids])].slice(-mirrorLimits.mirrorLateProducersShown)
 }
+
+/** Returns the partitions that have received records since `sinceMs`, each with the first such offset. The busiest come first. */
+export const findActivePartitions = Effect.fnUntraced(function* (
+  source: Cluster,
+  ends: ReadonlyArray<PartitionOffset>,
+  sinceMs: number,
+  timeoutMs: number
+) {
+  const endOffsets = offsetsByPlace(ends)
+  return (yield* offsetsSince(source, ends, sinceMs, timeoutMs))
+    .map((first) => ({ ...first, records: (endOffsets.get(placeText(first)) ?? 0) - first.offset }))
+    .filter(({ records }) => records > 0)
+    .toSorted((left, right) => right.records - left.records)
+})

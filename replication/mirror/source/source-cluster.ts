@@ -1,4 +1,4 @@
-/** Reads the topics of a mirror's source, and their configs. */
+/** Reads the topics of a mirror's source, with their configs, offsets and batches. */
 import { Effect } from "effect"
 import { chunksOf } from "effect/Array"
 import { type Cluster, type ClusterError } from "#core/client/cluster.ts"
@@ -7,8 +7,11 @@ import { type TopicConfigs, topicConfigs } from "#core/client/admin/topic-config
 import { Metadata } from "#core/protocol/api/03-metadata.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import { type ResponseOf } from "#core/protocol/schema.ts"
+import { type FetchedOnce, fetchOnce } from "#core/client/reading/fetch-once.ts"
+import { listOffsetsAt, type PartitionOffset, type PartitionPlace, type When } from "#core/client/admin/list-offsets.ts"
 import { isIncluded, matches, type Patterns } from "../document/topic-patterns.ts"
 import { mirrorLimits } from "../limits.ts"
+import { offsetsByPlace, placeText } from "../mirrored-topic.ts"
 
 export interface SourceTopic {
   readonly name: string
@@ -66,11 +69,8 @@ export const findSourceTopics = (
 ): Effect.Effect<ReadonlyMap<string, SourceTopic>, ClusterError> => {
   const wanted = new Set(names)
   if (wanted.size === 0) return Effect.succeed(new Map())
-  const found = readTopics(
-    cluster,
-    wanted,
-    () => (name, errorCode) => errorCode === errorCodes.NONE && wanted.has(name)
-  )
+  const isKept = (name: string, errorCode: number): boolean => errorCode === errorCodes.NONE && wanted.has(name)
+  const found = readTopics(cluster, wanted, () => isKept)
   return Effect.map(found, (topics) => new Map(topics.map((topic) => [topic.name, topic])))
 }
 
@@ -124,3 +124,25 @@ export const readSourceConfigs = (
     }),
     Effect.catchIf(isUnsupported, () => Effect.undefined)
   )
+
+/** Returns the places in their order, each with the source's start or end offset. */
+export const withSourceOffsets = <Place extends PartitionPlace>(
+  cluster: Cluster,
+  places: ReadonlyArray<Place>,
+  when: When,
+  timeoutMs: number = mirrorLimits.mirrorQueryMs
+): Effect.Effect<ReadonlyArray<Place & PartitionOffset>, ClusterError> =>
+  Effect.map(listOffsetsAt(cluster, places, when, timeoutMs), (found) => {
+    const offsets = offsetsByPlace(found)
+    return places.map((place) => ({ ...place, offset: offsets.get(placeText(place))! }))
+  })
+
+export const fetchAt = (
+  cluster: Cluster,
+  start: PartitionOffset,
+  partitionBytes: number,
+  { isReadCommitted = false } = {}
+): Effect.Effect<FetchedOnce, ClusterError> => {
+  const options = { partitionBytes, timeoutMs: mirrorLimits.mirrorQueryMs, isReadCommitted }
+  return Effect.map(fetchOnce(cluster, [start], options), ([fetched]) => fetched!)
+}

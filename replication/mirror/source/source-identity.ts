@@ -14,11 +14,11 @@ import { type LogState } from "#core/log/state/log-state.ts"
 import { linkOf } from "#core/log/features/ownership/topic-ownership.ts"
 import { shellWord } from "#core/model/text/user-text.ts"
 import { mirrorLimits } from "../limits.ts"
-import { type Failure, MirrorError, requireDone } from "../mirror-error.ts"
+import { type Failure, MirrorError } from "../mirror-error.ts"
 import { type OpenMirror } from "../mirror-services.ts"
 import { sourceNameOf } from "../mirrored-topic.ts"
 import { clusterIdIn, mirrorResource, sourceClusterIdOf, topicsOfMirror, withClusterId } from "../mirrors-in-log.ts"
-import { changeConfigsWhile, isRunning } from "../precondition.ts"
+import { isRunning, storeConfigsWhile } from "../precondition.ts"
 import { promotedOf } from "../promotion/promoted-topics.ts"
 
 /** What a broker reports about its cluster. */
@@ -79,17 +79,13 @@ export const brokersOfOneCluster = (): BrokerCheck => {
 }
 
 /** Fails unless the source has responded to this client. Stores the cluster id if the mirror has none yet. */
-export const confirmSource = Effect.fnUntraced(function* ({
-  log,
-  document,
-  source
-}: OpenMirror): Effect.fn.Return<void, Failure> {
+export const confirmSource = Effect.fnUntraced(function* (mirror: OpenMirror): Effect.fn.Return<void, Failure> {
+  const { log, document, source } = mirror
   const found = clusterIdOf(yield* source.viewAfter(0))
   if (sourceClusterIdOf(log.state, document.name) !== undefined) return
-  const outcome = yield* changeConfigsWhile(log, isRunning(document), mirrorResource(document.name), (current) =>
+  yield* storeConfigsWhile(log, isRunning(document), mirrorResource(document.name), (current) =>
     withClusterId(current, clusterIdIn(current) ?? found)
   )
-  yield* requireDone(outcome)
 })
 
 /** Fails if the partition's leader no longer has the topic with the recorded id. Call it after reading by name. */

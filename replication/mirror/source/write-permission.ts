@@ -87,11 +87,8 @@ const probe = (source: Cluster, topics: ReadonlyArray<string>) => {
   const batches = topics.map((topic) => ({ topic, partition: NO_PARTITION, records }))
   const body = buildProduceRequest(batches, source.requestTimeoutMs)
   const request = { api: Produce, versionMax: PRODUCE_BY_NAME, items: topics.length, body }
-  return retrying(
-    source,
-    { operation: "check of the write permission", timeoutMs: mirrorLimits.mirrorQueryMs },
-    ({ from }) => Effect.map(source.request(from, request), ({ responses }) => responses)
-  )
+  const query = { operation: "check of the write permission", timeoutMs: mirrorLimits.mirrorQueryMs }
+  return retrying(source, query, ({ from }) => Effect.map(source.request(from, request), ({ responses }) => responses))
 }
 
 /**

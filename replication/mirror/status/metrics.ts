@@ -92,10 +92,10 @@ const contactAge = ({ partitions }: MirrorReport, nowMs: number): Observations =
 }
 
 const groupStates = (groups: ControlReport["groups"]): Observations =>
-  Array.from(
-    Map.groupBy(groups, ({ state }) => state),
-    ([state, { length }]) => ({ value: length, attributes: { state } })
-  )
+  [...Map.groupBy(groups, ({ state }) => state)].map(([state, { length }]) => ({
+    value: length,
+    attributes: { state }
+  }))
 
 /** Returns the time since each group's last sync, for the `mirrorSeriesMax` groups whose last sync is oldest. */
 const syncAges = ({ groups }: ControlReport, nowMs: number): Observations =>

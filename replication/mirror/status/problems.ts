@@ -86,12 +86,20 @@ const NO_CONTACT = {
   start: "the source has not responded since their agent took them over"
 } as const
 
+/** Returns one line for each distinct problem, with the partitions that have it. */
+const partitionLines = <Partition extends { readonly partition: number }>(
+  topic: string,
+  partitions: ReadonlyArray<Partition>,
+  problemOf: (partition: Partition) => string | undefined
+): Lines =>
+  [...Map.groupBy(partitions, problemOf)].flatMap(([why, some]) =>
+    why === undefined ? [] : [`${topic}/${some.map(({ partition }) => partition).join(",")}: ${why}`]
+  )
+
 /** Omits problems that are already listed for the whole topic. */
 const partitionProblems = ({ topic, partitions }: TopicStatus, known: Lines): Lines =>
-  [...Map.groupBy(partitions, ({ trouble }) => trouble)].flatMap(([problem, some]) =>
-    problem === undefined || known.includes(`topic ${topic}: ${problem}`)
-      ? []
-      : [`${topic}/${some.map(({ partition }) => partition).join(",")}: ${problem}`]
+  partitionLines(topic, partitions, ({ trouble }) =>
+    trouble !== undefined && known.includes(`topic ${topic}: ${trouble}`) ? undefined : trouble
   )
 
 /** Describes the late records at which reverse feeds have stopped. `problemsOf` reports them with their feeds. */
@@ -105,17 +113,13 @@ export const feedLossesOf = ({ name, fedBack }: MirrorStatus): Lines =>
   )
 
 const feedLines = ({ fedBack, isPaused }: MirrorStatus): Lines =>
-  fedBack.flatMap(({ topic, partitions }) => {
-    const problemOf = ({ problem, agent, lagRecords }: (typeof partitions)[number]): string | undefined => {
-      const why =
-        problem ??
-        (agent === undefined && !isPaused ? `the reverse feed's state is unknown: ${NO_CONTACT.agent}` : undefined)
+  fedBack.flatMap(({ topic, partitions }) =>
+    partitionLines(topic, partitions, ({ problem, agent, lagRecords }) => {
+      const isUnknown = agent === undefined && !isPaused
+      const why = problem ?? (isUnknown ? `the reverse feed's state is unknown: ${NO_CONTACT.agent}` : undefined)
       return why === undefined || lagRecords === 0 ? why : `${why} (retention and compaction wait for the feed)`
-    }
-    return [...Map.groupBy(partitions, problemOf)].flatMap(([why, some]) =>
-      why === undefined ? [] : [`${topic}/${some.map(({ partition }) => partition).join(",")}: ${why}`]
-    )
-  })
+    })
+  )
 
 export const groupProblemsOf = ({ groups, fedGroups = [] }: MirrorStatus): Lines => [
   ...failedGroupLines(groups, "copied"),

@@ -19,9 +19,9 @@ import { lacksAclMode } from "#core/security/authorization/stated-mode.ts"
 import { mirrorLimits } from "../limits.ts"
 import { type Failure, failureText, MirrorError } from "../mirror-error.ts"
 import { type OpenMirror } from "../mirror-services.ts"
-import { mirrorTopicsBySource, topicsOfMirror } from "../mirrors-in-log.ts"
+import { mirrorTopicsBySource } from "../mirrors-in-log.ts"
 import { allOf, isRunning } from "../precondition.ts"
-import { hasPromoted, promotedOf } from "../promotion/promoted-topics.ts"
+import { hasPromoted, isFullyPromoted, promotedOf } from "../promotion/promoted-topics.ts"
 import { type ChangeSecurity } from "#core/log/features/security/feature.ts"
 import { namesText } from "../mirrored-topic.ts"
 import { type MirrorDocument } from "../document/mirror-document.ts"
@@ -85,9 +85,6 @@ export const syncAcls = Effect.fnUntraced(function* (
     message: "the mirror was changed or a topic was promoted at the same time: try again"
   })
 })
-
-export const isFullyPromoted = (state: LogState, mirror: string): boolean =>
-  topicsOfMirror(state, mirror).length === 0 && promotedOf(state, mirror).size > 0
 
 const withheldText = (acls: ReadonlyArray<Acl>): string =>
   `changes to ACLs of ${namesText([...new Set(acls.map(({ principal }) => principal))])}, because they could lock clients of promoted topics out, or depend on such a change: change those ACLs in this cluster if that is intended`

@@ -140,12 +140,9 @@ export const renewCommittedOffsets = (
       // The feed renews the offsets that it sends. A new commit would decide a conflict (offsets/commit-order.ts).
       const isSent = ({ topic }: GroupOffset): boolean =>
         document.reverse === true && isTwoWay(log.state, topic) && isIncluded(document.groups, groupId)
+      const own = due.filter((each) => !following.has(each) && !isSent(each))
       const errorCode = [
-        yield* commit(
-          services,
-          groupId,
-          due.filter((each) => !following.has(each) && !isSent(each))
-        ),
+        yield* commit(services, groupId, own),
         yield* commit(services, groupId, [...following], readAtSeq)
       ].find(isRetriable)
       if (errorCode !== undefined)

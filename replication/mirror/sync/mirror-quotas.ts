@@ -32,12 +32,11 @@ import { auditChange } from "#core/security/authorization/change-audit.ts"
 import { type MirrorDocument } from "../document/mirror-document.ts"
 import { isIncluded } from "../document/topic-patterns.ts"
 import { mirrorLimits } from "../limits.ts"
-import { type Failure, failureText, MirrorError, requireDone } from "../mirror-error.ts"
+import { type Failure, failureText, MirrorError } from "../mirror-error.ts"
 import { type OpenMirror } from "../mirror-services.ts"
-import { allOf, changeConfigsWhile, isRunning } from "../precondition.ts"
-import { hasPromoted, promotedOf } from "../promotion/promoted-topics.ts"
+import { allOf, isRunning, storeConfigsWhile } from "../precondition.ts"
+import { hasPromoted, isFullyPromoted, promotedOf } from "../promotion/promoted-topics.ts"
 import { type NotCarried } from "./carried-configs.ts"
-import { isFullyPromoted } from "./mirror-acls.ts"
 
 type Configs = ReadonlyMap<string, string>
 type QuotaDocument = Pick<MirrorDocument, "name" | "quotas">
@@ -157,10 +156,7 @@ export const syncQuotas = Effect.fnUntraced(function* (mirror: OpenMirror): Effe
     if (isDeepStrictEqual(log.state.configsOf(resource), configs)) return Effect.void
     const change = (current: Configs): Configs =>
       current.size === 0 || current.get(QUOTA_OWNER) === document.name ? configs : current
-    return Effect.flatMap(
-      changeConfigsWhile(log, isAsSeen, resource, change, auditOf(document.name, name)),
-      requireDone
-    )
+    return storeConfigsWhile(log, isAsSeen, resource, change, auditOf(document.name, name))
   }
   for (const step of safeStepsOf(wanted))
     yield* Effect.forEach(step, store, { concurrency: mirrorLimits.mirrorCommandsAtOnce, discard: true })
@@ -181,20 +177,13 @@ export const safeStepsOf = (wanted: CarriedQuotas["wanted"]): ReadonlyArray<Read
 }
 
 /** An administrator of the source controls these quotas, so their changes are audited like those of a client. */
-const auditOf =
-  (mirror: string, name: string) =>
-  (before: Configs, after: Configs): Effect.Effect<void> =>
-    before === after
-      ? Effect.void
-      : auditChange(
-          "audit.alter_quotas",
-          { principal: `Mirror:${mirror}` },
-          {
-            entity: Object.fromEntries(quotaEntityOf(name)),
-            set: Object.fromEntries(quotasIn(after).map(({ key, value }) => [key, value])),
-            removed: quotasIn(before).flatMap(({ key }) => (after.has(key) ? [] : [key]))
-          }
-        )
+const auditOf = (mirror: string, name: string) => (before: Configs, after: Configs) => {
+  if (before === after) return Effect.void
+  const entity = Object.fromEntries(quotaEntityOf(name))
+  const set = Object.fromEntries(quotasIn(after).map(({ key, value }) => [key, value]))
+  const removed = quotasIn(before).flatMap(({ key }) => (after.has(key) ? [] : [key]))
+  return auditChange("audit.alter_quotas", { principal: `Mirror:${mirror}` }, { entity, set, removed })
+}
 
 const quotasOfMirror = (state: LogState, mirror: string): ReturnType<LogState["configured"]> =>
   state.configured("quota").filter((resource) => state.configsOf(resource).get(QUOTA_OWNER) === mirror)
@@ -209,7 +198,7 @@ export const releaseQuotas = (
     new Map(current.entries().filter(([key, value]) => key !== QUOTA_OWNER || value !== mirror))
   return Effect.forEach(
     quotasOfMirror(log.state, mirror),
-    (resource) => Effect.flatMap(changeConfigsWhile(log, precondition, resource, release), requireDone),
+    (resource) => storeConfigsWhile(log, precondition, resource, release),
     { concurrency: mirrorLimits.mirrorCommandsAtOnce, discard: true }
   )
 }

@@ -8,7 +8,6 @@ import { Effect } from "effect"
 import { auditConfigs } from "#core/agent/topics/alter-configs.ts"
 import { type ClusterError } from "#core/client/cluster.ts"
 import { type TopicConfig } from "#core/client/admin/topic-configs.ts"
-import { listOffsetsAt } from "#core/client/admin/list-offsets.ts"
 import { sizeProblem } from "#core/log/change-configs.ts"
 import { type Precondition, submitWhile } from "#core/log/submit-while.ts"
 import { type LogState, type TopicState } from "#core/log/state/log-state.ts"
@@ -29,7 +28,7 @@ import { INLINE_CONFIG, isClusterSpecific, pinIn, PLACEMENT_CONFIG, placementOf 
 import { UUID_ZERO, uuidToBase64 } from "#core/model/uuid.ts"
 import { newLink, type Reservation } from "#core/model/ownership.ts"
 import { mirrorLimits } from "../limits.ts"
-import { type Failure, MirrorError, requireDone } from "../mirror-error.ts"
+import { type Failure, MirrorError } from "../mirror-error.ts"
 import { type TopicProblem } from "../status/mirror-report.ts"
 import { type OpenMirror } from "../mirror-services.ts"
 import { requiredRestrictions, RESTRICTION_CONFIGS, unfollowedPinProblem } from "./source-restrictions.ts"
@@ -40,9 +39,15 @@ import { awaitedPinProblem } from "../ownership/awaited-pins.ts"
 import { reservedNamesProblem } from "../ownership/retired-names.ts"
 import { makePlacementLookup, pinConflictProblem } from "../ownership/inherited-placement.ts"
 import { claimsOn } from "../ownership/name-claims.ts"
-import { allOf, changeConfigsWhile, isMirrorTopic, isRunning } from "../precondition.ts"
+import { allOf, isMirrorTopic, isRunning, storeConfigsWhile } from "../precondition.ts"
 import { isNotPromoted, promotedOf } from "../promotion/promoted-topics.ts"
-import { readSourceConfigs, type SourceTopic, findSourceTopics, listSourceTopics } from "../source/source-cluster.ts"
+import {
+  readSourceConfigs,
+  type SourceTopic,
+  findSourceTopics,
+  listSourceTopics,
+  withSourceOffsets
+} from "../source/source-cluster.ts"
 import { updateLinks } from "../ownership/topic-changes.ts"
 import { isIncluded, renamed } from "../document/topic-patterns.ts"
 import { ALL_BROKERS } from "#core/log/format/resource.ts"
@@ -214,10 +219,7 @@ const replaceSettings = (
     isDeepStrictEqual(placementOf(before), placementOf(after))
       ? Effect.void
       : auditConfigs({ principal: `Mirror:${document.name}` }, { type: "topic", name }, before, after)
-  return Effect.flatMap(
-    changeConfigsWhile(log, allOf(isRunning(document), isAsPlanned), resource, replaced, audit),
-    requireDone
-  )
+  return storeConfigsWhile(log, allOf(isRunning(document), isAsPlanned), resource, replaced, audit)
 }
 
 export const topicProblemsOf = (mirror: string, { planned, orphans }: Survey): ReadonlyArray<TopicProblem> => [
@@ -278,14 +280,13 @@ const create = Effect.fnUntraced(function* (
   if (excess !== undefined) return yield* new MirrorError({ message: excess })
   const { partitions } = source
   const places = placesOf(source.name, partitions)
-  const found = yield* listOffsetsAt(mirror.source, places, document.start ?? "earliest", mirrorLimits.mirrorQueryMs)
-  const starts = found.toSorted((left, right) => left.partition - right.partition).map(({ offset }) => offset)
+  const starts = yield* withSourceOffsets(mirror.source, places, document.start ?? "earliest")
   const link = newLink({
     mirror: document.name,
     sourceTopic: source.name === name ? undefined : source.name,
     sourceTopicId: source.topicId === UUID_ZERO ? undefined : source.topicId,
     createdAtMs: Math.floor(log.databaseMs()),
-    startOffsets: starts
+    startOffsets: starts.map(({ offset }) => offset)
   })
   const configs = withOwnership(settings, { kind: "mirrored", link })
   if (sizeProblem(configs) !== undefined) {

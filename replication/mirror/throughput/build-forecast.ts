@@ -7,7 +7,7 @@ import { type ForwardedConnection, type OtherWriters } from "./agent-observation
 import { type DirectLoad } from "./direct-loads.ts"
 import { type ProducerForecast, type ThroughputForecast, type Verdict, VERDICTS } from "./forecast-document.ts"
 import { judgeProducer, type ObservedProducer } from "./producer-model.ts"
-import { WriteLatencies, type WritePaths, type Writer } from "./write-latency.ts"
+import { WriteLatencies, type WritePaths } from "./write-latency.ts"
 
 export interface Evidence {
   readonly forwarded: ReadonlyArray<ForwardedConnection>
@@ -29,16 +29,14 @@ export const buildForecast = (evidence: Evidence): ThroughputForecast => {
     .toSorted((left, right) => right.load.recordsPerSecond - left.load.recordsPerSecond)
     .slice(0, mirrorLimits.mirrorJudgedProducersMax)
   const unjudged = all.length > producers.length ? [`only the ${producers.length} busiest producers were judged`] : []
-  const writers = producers.map(({ client, load }): Writer => {
-    return { region: client?.region, topics: load.topics.map(configsOf), load }
-  })
   const latencies = new WriteLatencies(paths, [
     ...otherWriters,
     ...all.map(({ load }) => ({ count: 1, bytesPerSecond: load.bytesPerSecond }))
   ])
   const forecasts = producers
-    .map((producer, index): ProducerForecast => {
+    .map((producer): ProducerForecast => {
       const { client, producerId, load } = producer
+      const writer = { region: client?.region, topics: load.topics.map(configsOf), load }
       return {
         client,
         producerId,
@@ -46,7 +44,7 @@ export const buildForecast = (evidence: Evidence): ThroughputForecast => {
         recordsPerSecond: roundRate(load.recordsPerSecond),
         bytesPerSecond: roundRate(load.bytesPerSecond),
         meanBatchBytes: Math.round(meanBatchBytesOf(load)),
-        ...judgeProducer(producer, latencies.of(writers[index]!))
+        ...judgeProducer(producer, latencies.of(writer))
       }
     })
     .toSorted((left, right) => rankOf(left) - rankOf(right) || right.bytesPerSecond - left.bytesPerSecond)

@@ -110,14 +110,13 @@ const forwardedConnectionOf = (
 ): ReadonlyArray<ForwardedConnection> => {
   const { clientId, principal, host, region, client, isOpen, producer } = connection
   if (!isOpen || producer === undefined) return []
-  return [
-    {
-      client: { clientId, principal, host, region, ...libraryOf(connection), version: client.version },
-      producer,
-      sendsOneBatchPerRequest: client.traits.has("sendsOneBatchPerRequest"),
-      brokerIds: brokerIdsFor(client, settings)
-    }
-  ]
+  const forwarded = {
+    client: { clientId, principal, host, region, ...libraryOf(connection), version: client.version },
+    producer,
+    sendsOneBatchPerRequest: client.traits.has("sendsOneBatchPerRequest"),
+    brokerIds: brokerIdsFor(client, settings)
+  }
+  return [forwarded]
 }
 
 const collectEvidence = Effect.fnUntraced(function* (parts: Parts, selection: Selection): Effect.fn.Return<Evidence> {
@@ -173,12 +172,8 @@ const preview = Effect.fnUntraced(function* (parts: Parts, mirror: OpenMirror, {
       unsampled(`the source could not be sampled: ${message}`)
     )
   }
-  const [evidence, sample] = yield* Effect.all(
-    [collectEvidence(parts, { name: document.name, topics: [] }), sampling()],
-    {
-      concurrency: 2
-    }
-  )
+  const collecting = collectEvidence(parts, { name: document.name, topics: [] })
+  const [evidence, sample] = yield* Effect.all([collecting, sampling()], { concurrency: 2 })
   return buildForecast({
     ...evidence,
     direct: [...evidence.direct, ...sample.loads],

@@ -168,13 +168,10 @@ const turnsUsageOf = (producer: ObservedProducer, latencyOf: LatencyOf): Usage |
   const fewestIds = Math.max(connections, Math.min(idsWith(load.partitions / connections), load.partitions) / 2)
   const mostIds = connections + idsWith(load.partitions) - 1
   const slowest = latencyOf({ batchBytes: batchBytes.low, windowBytes: window.low * batchBytes.low })
+  const { lowMs } = presentLatencyOf(load, latencyOf)
   return {
     cause: load.batchBytesLimit === null ? "requests in flight" : "batch size",
-    best: usageOf(
-      load.bytesPerSecond,
-      presentLatencyOf(load, latencyOf).lowMs,
-      mostIds * window.high * batchBytes.high
-    ),
+    best: usageOf(load.bytesPerSecond, lowMs, mostIds * window.high * batchBytes.high),
     worst: usageOf(load.bytesPerSecond, slowest.highMs, fewestIds * window.low * batchBytes.low),
     why: `each request has only one batch, which may be limited to ${bytesText(batchBytes.low)}`
   }

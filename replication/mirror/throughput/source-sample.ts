@@ -6,20 +6,16 @@
  * limit of bytes and of partitions, and the busiest partitions come first.
  */
 import { Effect } from "effect"
-import { listOffsetsAt, offsetsSince } from "#core/client/admin/list-offsets.ts"
 import { type ClusterError } from "#core/client/cluster.ts"
 import { type FetchedOnce, fetchOnce } from "#core/client/reading/fetch-once.ts"
 import { type Issuer } from "#core/log/state/producer-id-ranges.ts"
 import { mirrorLimits } from "../limits.ts"
 import { type OpenMirror } from "../mirror-services.ts"
-import { namesText, offsetsByPlace, placesOf, placeText } from "../mirrored-topic.ts"
+import { namesText, placesOf, placeText } from "../mirrored-topic.ts"
 import { type DirectLoad, DirectLoads } from "./direct-loads.ts"
-
-export interface SampledTopic {
-  readonly sourceTopic: string
-  readonly topic: string
-  readonly partitions: number
-}
+import { type SourcePreview } from "../document/preview.ts"
+import { findActivePartitions } from "../source/batch-sample.ts"
+import { withSourceOffsets } from "../source/source-cluster.ts"
 
 export interface Sample {
   /** A producer has one load for each of its partitions. */
@@ -29,16 +25,13 @@ export interface Sample {
 
 export const sampleSource = Effect.fnUntraced(function* (
   { source, log }: OpenMirror,
-  topics: ReadonlyArray<SampledTopic>
+  topics: SourcePreview["topics"]
 ): Effect.fn.Return<Sample, ClusterError> {
   const { mirrorLoadSampleMs, mirrorLoadSampleBytes, mirrorLoadSamplePartitions, mirrorRequestMs } = mirrorLimits
   const places = topics.flatMap(({ sourceTopic, partitions }) => placesOf(sourceTopic, partitions))
   const sinceMs = Math.floor(log.databaseMs() - mirrorLoadSampleMs)
-  const ends = offsetsByPlace(yield* listOffsetsAt(source, places, "latest", mirrorRequestMs))
-  const active = (yield* offsetsSince(source, places, sinceMs, mirrorRequestMs))
-    .map((start) => ({ ...start, records: (ends.get(placeText(start)) ?? 0) - start.offset }))
-    .filter(({ records }) => records > 0)
-    .toSorted((left, right) => right.records - left.records)
+  const ends = yield* withSourceOffsets(source, places, "latest", mirrorRequestMs)
+  const active = yield* findActivePartitions(source, ends, sinceMs, mirrorRequestMs)
   const chosen = active.slice(0, mirrorLoadSamplePartitions)
   const partitionBytes = Math.floor(
     mirrorLoadSampleBytes / Math.max(mirrorLimits.mirrorLoadSampleShares, chosen.length)

@@ -102,9 +102,8 @@ export const readKeys = Effect.fnUntraced(function* (
   if (range.endOffset <= offset)
     return yield* new MirrorError({ message: `offset ${offset} cannot be read: try again` })
   const isCommitted = yield* loadCommitted(mirror, search, batches)
-  const { stale } = separateStaleWrites(batches, there)
   const keys = yield* tryInSlices(
-    keysOf({ batches, source: there, stale, range, isCommitted }),
+    keysOf(batches, there, range, isCommitted),
     (cause) => new MirrorError({ message: `the records starting at offset ${offset} cannot be read: ${String(cause)}` })
   )
   return { ...keys, nextOffset: range.endOffset, sourceEnd }
@@ -124,20 +123,12 @@ const boundedEndOf = (batches: Buffer): number => {
   return endOffset
 }
 
-function* keysOf({
-  batches,
-  source,
-  stale,
-  range,
-  isCommitted
-}: {
-  readonly batches: Buffer
-  readonly source: SourceRead
-  /** The source's batches that the mirror has omitted. */
-  readonly stale: Buffer
-  readonly range: OffsetRange
-  readonly isCommitted: IsCommitted
-}): Generator<void, Pick<RangeKeys, "settled" | "orphaned">> {
+function* keysOf(
+  batches: Buffer,
+  source: SourceRead,
+  range: OffsetRange,
+  isCommitted: IsCommitted
+): Generator<void, Pick<RangeKeys, "settled" | "orphaned">> {
   const atSource = new Set<number | undefined>()
   yield* eachCommittedRecord(source.batches, constTrue, ({ offset }) => atSource.add(source.localOffsetOf(offset)))
   const [settled, orphaned] = [new Set<number>(), new Map<number, number>()]
@@ -150,7 +141,7 @@ function* keysOf({
     else orphaned.set(key, record.offset)
   })
   // Compaction at the source removes a key's earlier records in favor of a stale write too.
-  yield* eachCommittedRecord(stale, constTrue, (record) => {
+  yield* eachCommittedRecord(separateStaleWrites(batches, source).stale, constTrue, (record) => {
     const key = record.key() === null ? undefined : hashOf(record.key()!)
     if (key === undefined || (orphaned.get(key) ?? -1) > (source.localOffsetOf(record.offset) ?? -1)) return
     orphaned.delete(key)

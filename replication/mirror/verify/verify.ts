@@ -5,11 +5,11 @@
  * listener, because a listener may require authentication.
  */
 import { Effect, identity } from "effect"
-import { fetchOnce } from "#core/client/reading/fetch-once.ts"
 import { type When } from "#core/client/admin/list-offsets.ts"
 import { offsetAt } from "#core/client/admin/topics.ts"
 import { sliceRun } from "#core/fetch/run-bytes.ts"
 import { gapRunOf } from "#core/fetch/gap-runs.ts"
+import { loadRunAt as loadStoredRunAt } from "#core/fetch/run-lookup.ts"
 import { copyChunks } from "#core/model/memory/copy-bytes.ts"
 import { foreignReadProblem } from "#core/model/topic-placement.ts"
 import { UUID_ZERO } from "#core/model/uuid.ts"
@@ -28,10 +28,11 @@ import { hasNewId, sourcePlaceOf, startOffsetsOf } from "../mirrored-topic.ts"
 import { missedOf } from "../mirrors-in-log.ts"
 import { type MissedRange } from "../copy/missed-offsets.ts"
 import { toLocalOffset } from "../offsets/translation.ts"
-import { recordedIdOf, sourceTopicOf } from "../offsets/two-way-topics.ts"
+import { recordedIdOf, sourceTopicOf, syncedPlaceOf } from "../offsets/two-way-topics.ts"
 import { compareTranslated, type IsCommitted, readTranslated, type SourceRead } from "../ownership/translated-ranges.ts"
 import { foreignCountOf, uncarriedOf } from "../reverse/stored-progress.ts"
 import { shiftBatches } from "../copy/shifted-source.ts"
+import { fetchAt } from "../source/source-cluster.ts"
 
 export interface Verified extends Comparison {
   /**
@@ -54,6 +55,8 @@ export interface VerifiedPartition extends Verified {
   readonly deletedAtSource?: number
 }
 
+const NOTHING_COMPARED: Comparison = { records: 0, markers: 0, bytes: 0, goneAtSource: 0, differsAt: undefined }
+
 /**
  * Compares up to `mirrorVerifyBytes` at the start of the range. The default range is everything copied or fed so far. Offsets
  * that either cluster has deleted are skipped.
@@ -65,15 +68,7 @@ export const verifyPartition = Effect.fnUntraced(function* (
 ): Effect.fn.Return<VerifiedPartition, Failure> {
   const fed = feedProgressOf(mirror.log.state, state)
   const endOffset = Math.min(range.endOffset, fed?.offset ?? state.highWatermark)
-  const nothing = {
-    records: 0,
-    markers: 0,
-    bytes: 0,
-    goneAtSource: 0,
-    differsAt: undefined,
-    nextOffset: endOffset,
-    endOffset
-  }
+  const nothing = { ...NOTHING_COMPARED, nextOffset: endOffset, endOffset }
   const sourceEnd = yield* readSourceOffset(mirror, state, "latest")
   if (isOtherTopic(mirror, state)) return { ...nothing, differsAt: mirrorStartOf(state) }
   if (sourceEnd < endOffset) return { ...nothing, differsAt: sourceEnd }
@@ -122,7 +117,7 @@ export const readSourceOffset = Effect.fnUntraced(function* (
   state: PartitionState,
   when: When
 ): Effect.fn.Return<number, Failure> {
-  const place = { topic: sourceTopicOf(mirror.log.state, state.topic), partition: state.partition }
+  const place = syncedPlaceOf(mirror.log.state, state)
   const offset = yield* offsetAt(mirror.source, place, when, mirrorLimits.mirrorQueryMs)
   // The translation of offset 0 skips leading markers and aborted records, which the source has not deleted.
   return when === "earliest" && offset === 0 ? 0 : yield* toLocalOffset(mirror, state, offset)
@@ -140,13 +135,9 @@ export const readSourcePartition = Effect.fnUntraced(function* (
     return { ...read, nextOffset: Math.min(read.nextOffset, translatedEnd) }
   }
   const shift = shiftOf(state)
-  const bounds = { partitionBytes: bytesMax, timeoutMs: mirrorLimits.mirrorQueryMs }
-  const [fetched] = yield* fetchOnce(mirror.source, [{ ...sourcePlaceOf(state), offset: offset - shift }], bounds)
-  return {
-    batches: shiftBatches(fetched!.batches, shift),
-    nextOffset: fetched!.nextOffset + shift,
-    localOffsetOf: identity
-  }
+  const fetched = yield* fetchAt(mirror.source, { ...sourcePlaceOf(state), offset: offset - shift }, bytesMax)
+  const batches = shiftBatches(fetched.batches, shift)
+  return { batches, nextOffset: fetched.nextOffset + shift, localOffsetOf: identity }
 })
 
 /** The mirror partition must contain the range. Offsets that the source does not have are not compared. */
@@ -218,8 +209,6 @@ export const loadRunAt = Effect.fnUntraced(function* (
   state: PartitionState,
   offset: number
 ) {
-  const isResident = offset >= state.residentOffset
-  const table = isResident ? state : (pages.cached(state, offset) ?? (yield* pages.load(state, offset))).runs
-  const run = table.run(table.runIndexOf(offset))
+  const run = yield* loadStoredRunAt(pages, state, offset)
   return log.state.abandoned.has(run.segment) ? gapRunOf(run) : run
 })

@@ -1,8 +1,8 @@
 /** Goal: only the agents of its region copy and read a pinned mirror topic, and a document's placement is checked. */
 import { assert, it } from "vitest"
 import { foreignReadProblem } from "#core/model/topic-placement.ts"
-import { documentPlacementProblem } from "#replication/mirror/document/mirror-placement.ts"
 import { copiersOf } from "#replication/mirror/mirrored-topic.ts"
+import { documentPlacementProblem } from "#replication/mirror/document/placement-changes.ts"
 import { agentIn } from "../quorum/quorum-world.ts"
 
 const topicWith = (placement: string) => ({ name: "orders", configs: new Map([["meridian.placement", placement]]) })
