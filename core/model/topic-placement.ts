@@ -32,7 +32,7 @@
  *     replication/buckets/restore-runs.ts             it restores no foreign topic either
  *     replication/mirror/mirrored-topic.ts            the region's agents copy a mirror topic, and feed it back
  *     replication/mirror/forward/originals.ts         a mirror's other reads fail with `foreignReadProblem`
- *     replication/mirror/ownership/inherited-placement.ts   a new copy of a deleted mirror topic inherits its pin
+ *     replication/mirror/ownership/awaited-pins.ts    a new copy of a deleted mirror topic inherits its pin
  *     replication/mirror/sync/source-restrictions.ts   a copy gets the pin of its source, or no records
  *     core/log/features/ownership/reserved-names.ts   the name of a deleted topic keeps its pin
  *     replication/recovery/recovered-topics.ts        a salvage pins a lost topic that it finds in a local set

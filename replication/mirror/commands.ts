@@ -83,10 +83,10 @@ import { unmatchedPatterns, isSelected, withoutExcluding } from "./document/topi
 import { surveyTopics, uncopiedOf } from "./sync/topic-sync.ts"
 import { type Forecaster, makeForecaster } from "./throughput/forecaster.ts"
 import { verifyPartition } from "./verify/verify.ts"
-import { endFeeds } from "./reverse/end-feed.ts"
 import { MirrorCommand, type MirrorResponses, type MirrorSummary } from "./mirror-requests.ts"
 import { abandonedCopyLines } from "./status/problems.ts"
 import { unsealedOf } from "./promotion/drain.ts"
+import { endFeeds } from "./ownership/promotion-records.ts"
 
 export const mirrorHandlers = Effect.gen(function* () {
   const { services, open, reports } = yield* Mirrors
@@ -180,7 +180,7 @@ const apply: Act<"apply", Cluster> = Effect.fnUntraced(function* (cluster, args)
   if (preview.problems.length > 0) return { preview, applied: undefined }
   if (isDryRun) return { preview, applied: undefined, throughput: yield* cluster.forecaster.preview(mirror, preview) }
   if (document.forward === true) yield* prepareForwarding(cluster, document.name)
-  yield* storeDocument(cluster, document, { source, placement })
+  yield* storeDocument(cluster, document, source, placement)
   return { preview, applied: summaryOf(cluster, yield* findMirror(cluster, document)) }
 })
 

@@ -29,7 +29,7 @@ import { mirrorLimits } from "./limits.ts"
 import { makeController } from "./sync/mirror-controller.ts"
 import { type MirrorDocument } from "./document/mirror-document.ts"
 import { type MirrorError } from "./mirror-error.ts"
-import { type ForwardReport, type MirrorReport } from "./status/mirror-report.ts"
+import { type ForwardReport, type MirrorReport, NOT_RUNNING } from "./status/mirror-report.ts"
 import { type MirrorServices, type OpenMirror } from "./mirror-services.ts"
 import { clientKeyOf, resolveCredentials, openSource, SourceSecurity } from "./source/mirror-source.ts"
 import { type CopiedLoads, makeWorker } from "./copy/mirror-worker.ts"
@@ -76,8 +76,6 @@ interface Running {
   directLoads?: (() => CopiedLoads) | undefined
 }
 
-const NOT_RUNNING = { partitions: [], bytesCopied: 0 }
-
 const make = Effect.fnUntraced(function* (settings: Settings, checkPlacement: PlacementCheck) {
   const services: MirrorServices = {
     log: yield* CommitLog,
@@ -110,14 +108,15 @@ const make = Effect.fnUntraced(function* (settings: Settings, checkPlacement: Pl
     const order = orders.getOrInsertComputed(document.name, () => new CommitOrder())
     const running = all.getOrInsert(document.name, { order, report: () => NOT_RUNNING })
     const login = yield* Effect.result(resolveCredentials(document, secrets))
-    const why = login._tag === "Failure" ? login.failure.message : undefined
-    if (why !== undefined && why !== running.loginProblem) {
-      yield* logEvent("mirror.login_unavailable", { mirror: document.name, why })
-    }
-    running.loginProblem = why
     const stopped = () => stoppedReport(services, document.name)
-    if (running.fiber === undefined && why !== undefined) running.report = stopped
-    if (login._tag === "Failure") return
+    if (login._tag === "Failure") {
+      const why = login.failure.message
+      if (why !== running.loginProblem) yield* logEvent("mirror.login_unavailable", { mirror: document.name, why })
+      running.loginProblem = why
+      if (running.fiber === undefined) running.report = stopped
+      return
+    }
+    running.loginProblem = undefined
     const key = clientKeyOf(document, login.success, sourceClusterIdOf(services.log.state, document.name))
     if (running.key === key) return
     yield* stop(running)

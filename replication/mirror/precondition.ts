@@ -9,8 +9,9 @@ import { type Outcome } from "#core/protocol/error-codes.ts"
 import { type MirrorDocument } from "./document/mirror-document.ts"
 import { isSealed } from "./mirrored-topic.ts"
 import { mirrorIn, mirrorResource, pauseIn } from "./mirrors-in-log.ts"
-import { MirrorError, requireDone } from "./mirror-error.ts"
+import { type MirrorError, requireDone } from "./mirror-error.ts"
 import { type ConfigResource } from "#core/log/format/resource.ts"
+import { type LogState } from "#core/log/state/log-state.ts"
 
 /** Works like `changeConfigs`, but succeeds without a change if the precondition does not hold. */
 export const changeConfigsWhile = (
@@ -66,13 +67,18 @@ export const isStillPaused =
   (state) =>
     pauseIn(state.configsOf(mirrorResource(mirror))) === pause ? [mirrorResource(mirror)] : undefined
 
+/** Builds a precondition that depends on the configs of one topic. */
+export const whileTopic =
+  (topicId: Uuid, holds: (state: LogState) => boolean): Precondition =>
+  (state) =>
+    holds(state) ? [{ type: "topic", name: topicId }] : undefined
+
 /** The precondition that the topic is a mirror topic, and is not yet sealed for promotion. */
-export const isMirrorTopic =
-  (topicId: Uuid): Precondition =>
-  (state) => {
+export const isMirrorTopic = (topicId: Uuid): Precondition =>
+  whileTopic(topicId, (state) => {
     const topic = state.topicById(topicId)
-    return topic !== undefined && isMirrored(topic) && !isSealed(topic) ? [{ type: "topic", name: topicId }] : undefined
-  }
+    return topic !== undefined && isMirrored(topic) && !isSealed(topic)
+  })
 
 /**
  * The precondition that at least one of the topics still belongs to its mirror. The deletion of the mirror cannot have

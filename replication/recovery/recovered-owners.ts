@@ -22,10 +22,9 @@ import { type TopicState } from "#core/log/state/log-state.ts"
 import { buildConfigure } from "#core/log/state/resource-configs.ts"
 import { type RecoveryFailed } from "#core/log/upkeep/log-recovery.ts"
 import { isSealed, sourceNameOf } from "../mirror/mirrored-topic.ts"
-import { buildPromotionRecord } from "../mirror/ownership/promotion-records.ts"
+import { buildFeedEnd, buildPromotionRecord } from "../mirror/ownership/promotion-records.ts"
 import { configsAfter } from "../mirror/ownership/topic-changes.ts"
 import { buildPromotionNote } from "../mirror/promotion/promoted-topics.ts"
-import { buildFeedEnd } from "../mirror/reverse/end-feed.ts"
 import { type SalvageParts } from "./salvage-parts.ts"
 
 type Changing = Effect.fn.Return<void, RecoveryFailed>

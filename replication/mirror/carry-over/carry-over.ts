@@ -20,7 +20,7 @@ import * as batchHeader from "#core/records/batch-header.ts"
 import { type Retry } from "#core/records/compare-records.ts"
 import { monotonicMs } from "#core/runtime/monotonic.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
-import { findOriginalHere, type Original, OriginalScan, withPinCheck } from "../forward/originals.ts"
+import { findOriginalHere, OriginalScan, withPinCheck } from "../forward/originals.ts"
 import { acceptedOffsetOf } from "../forward/write-rules.ts"
 import { untranslatedIdOf } from "../source/source-producer-ids.ts"
 import { findStartOfFed } from "./late-sample.ts"
@@ -233,26 +233,24 @@ const compareLateBatches = Effect.fnUntraced(function* (
   const originals = yield* scan.find(unlocated, { untilMs: (yield* monotonicMs) + mirrorLimits.mirrorCarryMs })
   scans.set(state, scan)
   if (originals === undefined) return undefined
-  for (const [index, retry] of unlocated.entries())
-    if (isProof(retry, originals[index])) compared.set(batchHeader.baseOffset(retry.batch, 0), true)
+  for (const [index, { batch, comparesTimestamps: mayShareId }] of unlocated.entries()) {
+    // What compaction has left of a batch is enough, unless two producers may have its id.
+    const original = originals[index]
+    if (original !== undefined && (original.isWhole || !mayShareId))
+      compared.set(batchHeader.baseOffset(batch, 0), true)
+  }
   return compared
 })
 
-/** What compaction has left of a batch is enough, unless two producers may have its id. */
-const isProof = ({ comparesTimestamps: mayShareId }: Retry, original: Original | undefined): boolean =>
-  original !== undefined && (original.isWhole || !mayShareId)
-
 /** Returns the batches of idempotent producers that their headers do not reliably exclude from the carry-over. */
 const unprovenIn = (to: Destination, batches: Buffer): ReadonlyArray<Retry> => {
-  const [{ issuer }, unproven] = [to, new Array<Retry>()]
-  batchHeader.walkBatches(batches, (at, length) => {
-    const sourceId = batchHeader.producerId(batches, at)
-    if (sourceId < 0 || batchHeader.isTransactional(batches, at)) return
+  const { issuer } = to
+  return batchHeader.splitBatches(batches).flatMap((batch) => {
+    const sourceId = batchHeader.producerId(batch, 0)
+    if (sourceId < 0 || batchHeader.isTransactional(batch, 0)) return []
     const mayShareId =
       producerIdKindOf(issuer, sourceId) === "ambiguous" || isAmbiguousId(issuer, untranslatedIdOf(issuer, sourceId))
-    const origin = originOf(to, batches, at)
-    if (origin === "late" || (origin === "retried" && mayShareId))
-      unproven.push({ batch: batches.subarray(at, at + length), comparesTimestamps: mayShareId })
+    const origin = originOf(to, batch, 0)
+    return origin === "late" || (origin === "retried" && mayShareId) ? [{ batch, comparesTimestamps: mayShareId }] : []
   })
-  return unproven
 }

@@ -4,7 +4,12 @@
  */
 import { Effect } from "effect"
 import { logLimits } from "#core/log/limits.ts"
-import { feedProgressOf, type ForeignRange, progressSince } from "#core/log/features/feeds/feed-progress.ts"
+import {
+  feedProgressOf,
+  type ForeignRange,
+  type OffsetPair,
+  progressSince
+} from "#core/log/features/feeds/feed-progress.ts"
 import { type LogState, type PartitionState, type TopicState } from "#core/log/state/log-state.ts"
 import { isMirrored, promotionOf } from "#core/log/features/ownership/topic-ownership.ts"
 import { mirrorLimits } from "../limits.ts"
@@ -51,6 +56,12 @@ export const promotedTopicsOf = (
     const topic = state.topicByName(promoted.topic)
     return topic === undefined || isMirrored(topic) ? [] : [{ promoted, topic }]
   })
+
+/** Returns how far the log shows that a promoted partition was copied or fed. */
+export const sharedPositionOf = (log: LogState, { promoted, state }: PromotedPartition): OffsetPair => {
+  const [promotion, offset = 0] = [promotionOf(log, state.topic), promoted.copiedOffsets[state.partition]]
+  return promotion === undefined ? { offset, sourceOffset: offset } : progressSince(log, promotion, state.partition)
+}
 
 const isRecreatedHere = ({ topicId }: PromotedTopic, topic: TopicState): boolean =>
   topicId !== undefined && topicId !== topic.topicId
@@ -180,14 +191,8 @@ const topicProblemOf = (
 const warningsOf = (log: LogState, { promoted, state }: PromotedPartition): ReadonlyArray<string> => {
   const { topic, partition } = state
   const isFirstStep = log.offsetMaps.get(topic.topicId, partition).carriedOffset === 0
-  return [
-    ...(effectiveConfigOf(log, topic).isCompacted
-      ? [`topic ${topic.name} is compacted, so a late record replaces a newer value that its key has here`]
-      : []),
-    ...(isFirstStep && (promoted.aborted[partition] ?? 0) > 0
-      ? [
-          `topic ${topic.name}: the promotion aborted open transactions here: if the source has committed them since, only their records after the promotion are carried over`
-        ]
-      : [])
-  ]
+  const hasAborted = isFirstStep && (promoted.aborted[partition] ?? 0) > 0
+  const compacted = `topic ${topic.name} is compacted, so a late record replaces a newer value that its key has here`
+  const aborted = `topic ${topic.name}: the promotion aborted open transactions here: if the source has committed them since, only their records after the promotion are carried over`
+  return [...(effectiveConfigOf(log, topic).isCompacted ? [compacted] : []), ...(hasAborted ? [aborted] : [])]
 }

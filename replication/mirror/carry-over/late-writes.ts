@@ -75,37 +75,33 @@ export const findLateWrites = Effect.fnUntraced(function* (
     const counts = { records: countWithout(uncarried.map(lateRangeOf), restored), commits: 0 }
     const first = { ...place, ...counts, producerIds: [], fromOffset, nextOffset: checkedOffset }
     const last = known.get(placeText(place))
-    return nextOffset > fromOffset
-      ? [{ last: last?.fromOffset === fromOffset ? last : first, nextOffset, restored }]
-      : []
+    if (nextOffset <= fromOffset) return []
+    return [{ last: last?.fromOffset === fromOffset ? last : first, nextOffset, restored }]
   })
   const grown = late.filter(({ last, nextOffset }) => nextOffset > last.nextOffset)
   const sampled = new Set(grown.slice(0, mirrorLimits.mirrorProblemsShown))
   const watched = yield* Effect.forEach(
     late,
     Effect.fnUntraced(function* (each) {
-      const { last, nextOffset } = each
+      const { last, nextOffset, restored } = each
       if (nextOffset <= last.nextOffset)
         return { ...last, records: Math.max(0, last.records + nextOffset - last.nextOffset), nextOffset }
       const from = { topic: last.topic, partition: last.partition, offset: last.nextOffset }
       const scope = { clusterId: log.state.clusterId ?? "", term: records.get(last.topic)?.term ?? 0 }
       // The first batches may be those of an ended feed, so a partition is never reported without a sample.
       const isDue = sampled.has(each) || last.producerIds.length === 0
-      return withSample(each, isDue ? yield* sampleLateBatches(source, scope, from, nextOffset) : NO_SAMPLE)
+      const sample = isDue ? yield* sampleLateBatches(source, scope, from, nextOffset) : NO_SAMPLE
+      return withSample(last, nextOffset, restored, sample)
     }),
     { concurrency: mirrorLimits.mirrorCommandsAtOnce }
   )
   return { watched, diverged: [...diverged] }
 })
 
-interface Growth {
-  readonly last: WatchedPartition
-  readonly nextOffset: number
-  readonly restored: ReadonlyArray<LateRange>
-}
-
 const withSample = (
-  { last, nextOffset, restored }: Growth,
+  last: WatchedPartition,
+  nextOffset: number,
+  restored: ReadonlyArray<LateRange>,
   { fed, batches, isComplete }: LateSample
 ): WatchedPartition => {
   const markers = batches.filter(({ marker }) => marker !== undefined)

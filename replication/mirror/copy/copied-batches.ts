@@ -14,6 +14,7 @@ import { buildEmptyBatch } from "#core/records/build-batch.ts"
 import { type SegmentBatch } from "#core/segment/segment-builder.ts"
 import { type BatchSummary, type TransactionStep } from "#core/segment/run-summary.ts"
 import { type PartitionState } from "#core/log/state/log-state.ts"
+import { type Fetched } from "#core/client/reading/reader.ts"
 
 export interface CopyPlace {
   readonly topicId: Uuid
@@ -29,10 +30,7 @@ export interface Copy {
 }
 
 /** Complete batches of one partition, exactly as the source stores them. */
-export interface SourceBatches {
-  readonly fromOffset: number
-  readonly batches: Buffer
-}
+export type SourceBatches = Pick<Fetched, "fromOffset" | "batches">
 
 /** Splits the batches at batch boundaries, without copying. Every piece except the last has at least `bytes` bytes. */
 export const splitBatches = ({ fromOffset, batches }: SourceBatches, bytes: number): ReadonlyArray<SourceBatches> => {

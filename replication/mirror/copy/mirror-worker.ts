@@ -26,7 +26,7 @@ import { type Failure, failureText } from "../mirror-error.ts"
 import { type OpenMirror } from "../mirror-services.ts"
 import { copiersOf, isSealed, placeText, sourcePlaceOf, startOffsetsOf } from "../mirrored-topic.ts"
 import { topicsOfMirror } from "../mirrors-in-log.ts"
-import { RestrictionWatch } from "../sync/source-restrictions.ts"
+import { makeRestrictionWatch } from "../sync/source-restrictions.ts"
 import { DirectLoads } from "../throughput/direct-loads.ts"
 import { makeMissedNoter } from "./missed-notes.ts"
 import {
@@ -96,7 +96,7 @@ export const makeWorker = Effect.fnUntraced(function* (mirror: OpenMirror) {
     limit: yield* makeByteLimit(mirror, (effect) => bytesCopiedByOthers(worker, effect)),
     noteMissed: makeMissedNoter(log, document.name),
     loads: new DirectLoads(log.state),
-    restrictions: new RestrictionWatch(mirror),
+    restrictions: makeRestrictionWatch(mirror),
     bytesCopied: 0,
     assignedBy: ""
   }
@@ -205,9 +205,8 @@ const confirmStarts = Effect.fnUntraced(function* (worker: Worker) {
   })
   const failed = results.find((result) => result._tag === "Failure")
   if (failed === undefined) return
-  return yield* Effect.fail({
-    message: `could not follow the source's log start offset: ${failureText(failed.failure)}`
-  })
+  const message = `could not follow the source's log start offset: ${failureText(failed.failure)}`
+  return yield* Effect.fail({ message })
 })
 
 /**

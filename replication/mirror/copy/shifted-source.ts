@@ -17,10 +17,7 @@ export const shiftBatches = (batches: Buffer, shift: number): Buffer => {
   return batches
 }
 
-interface Ends {
-  readonly logStartOffset: number
-  readonly highWatermark: number
-}
+type Ends = Pick<Fetched, "logStartOffset" | "highWatermark">
 
 /** An offset that the source does not report stays -1. */
 export const shiftEnds = <A extends Ends>(ends: A, shift: number): A => ({
@@ -29,15 +26,11 @@ export const shiftEnds = <A extends Ends>(ends: A, shift: number): A => ({
   highWatermark: ends.highWatermark < 0 ? -1 : ends.highWatermark + shift
 })
 
-export const shiftFetched = (fetched: Fetched, shift: number): Fetched =>
-  shift === 0
-    ? fetched
-    : {
-        ...shiftEnds(fetched, shift),
-        fromOffset: fetched.fromOffset + shift,
-        nextOffset: fetched.nextOffset + shift,
-        batches: shiftBatches(fetched.batches, shift)
-      }
+export const shiftFetched = (fetched: Fetched, shift: number): Fetched => {
+  if (shift === 0) return fetched
+  const [fromOffset, nextOffset] = [fetched.fromOffset + shift, fetched.nextOffset + shift]
+  return { ...shiftEnds(fetched, shift), fromOffset, nextOffset, batches: shiftBatches(fetched.batches, shift) }
+}
 
 export const shiftProblem = (problem: PartitionProblem, shift: number): PartitionProblem => ({
   ...problem,

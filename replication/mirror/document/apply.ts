@@ -30,6 +30,7 @@ import { type CollectedReports } from "../status/collected-reports.ts"
 import { mirrorLimits } from "../limits.ts"
 import { type SourcePreview } from "./preview.ts"
 import { storeConfigs } from "../precondition.ts"
+import { type ForwardedWriter } from "../status/mirror-report.ts"
 
 interface SourceChange {
   /** The stored cluster id on which the decision is based. */
@@ -67,11 +68,8 @@ export const checkSourceChange = Effect.fnUntraced(function* (
     )
   }
   const stopped = "the new source does not have the same topics, so these are no longer copied, forwarded or fed back"
-  const warnings = [
-    `cluster ${after} replaces the source of mirror ${name}`,
-    ...(other === undefined ? [] : [`${stopped}: ${namesText(other)}`])
-  ]
-  return { before, after, warnings }
+  const replaced = `cluster ${after} replaces the source of mirror ${name}`
+  return { before, after, warnings: other === undefined ? [replaced] : [replaced, `${stopped}: ${namesText(other)}`] }
 })
 
 const refuse = (message: string): MirrorError => new MirrorError({ message })
@@ -88,18 +86,15 @@ const compareTopics = (state: LogState, mirror: string, topics: ReadonlyArray<So
   })
 }
 
-interface Checked {
-  /** The source's cluster id that the mirror had at the check, and the one that it gets. */
-  readonly source: { readonly before: string | undefined; readonly after: string | undefined }
-  /** The placement of the stored document at the check. */
-  readonly placement: string | undefined
-}
-
-/** The last step. It stores the document, unless another command has changed what `apply` checked. */
+/**
+ * The last step. It stores the document, unless another command has changed what `apply` checked. `placement` is that of
+ * the stored document at the check.
+ */
 export const storeDocument = Effect.fnUntraced(function* (
   { log }: Pick<MirrorServices, "log">,
   document: MirrorDocument,
-  { source, placement }: Checked
+  source: SourceChange,
+  placement: string | undefined
 ): Effect.fn.Return<void, Failure> {
   const resource = mirrorResource(document.name)
   yield* storeConfigs({ log }, resource, (current) =>
@@ -153,12 +148,10 @@ export const withForwardRemoval = (
   { state, reports, atMs }: CollectedReports,
   { allowsActiveClients }: { readonly allowsActiveClients: boolean }
 ): SourcePreview => {
+  const isActive = ({ topic, lastAtMs }: ForwardedWriter): boolean =>
+    atMs - lastAtMs < mirrorLimits.mirrorRecentWritesMs && isMirrored(state.topicByName(topic))
   const writers = [...reports.values()]
-    .flatMap(({ forwarded }) => forwarded?.writers ?? [])
-    .filter(
-      ({ topic, lastAtMs }) =>
-        atMs - lastAtMs < mirrorLimits.mirrorRecentWritesMs && isMirrored(state.topicByName(topic))
-    )
+    .flatMap(({ forwarded }) => forwarded?.writers.filter(isActive) ?? [])
     .map(({ clientId, topic }) => `${JSON.stringify(clientId)} on ${topic}`)
   const recent = writers.length === 0 ? "" : ` (recent producers: ${namesText([...new Set(writers)].toSorted())})`
   const effect = `the file ends write forwarding, so writes to mirror topics get POLICY_VIOLATION${recent}`

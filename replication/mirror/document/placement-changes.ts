@@ -12,12 +12,12 @@ import { isClusterSpecific, pinIn, PLACEMENT_CONFIG, placementOf, placementText 
 import { ALL_BROKERS } from "#core/log/format/resource.ts"
 import { isSealed, namesText } from "../mirrored-topic.ts"
 import { mirrorTopicsBySource, storedDocumentOf, storedMirrorOf, topicsOfMirror } from "../mirrors-in-log.ts"
-import { makePlacementLookup } from "../ownership/inherited-placement.ts"
 import { promotedOf } from "../promotion/promoted-topics.ts"
 import { type MirrorDocument, pinnedSettings } from "./mirror-document.ts"
 import { type PlacementChange, type SourcePreview } from "./preview.ts"
 import { isIncluded, renamed } from "./topic-patterns.ts"
 import { type MirrorServices } from "../mirror-services.ts"
+import { makePlacementLookup } from "../ownership/awaited-pins.ts"
 
 type Placed = Required<Omit<PlacementChange, "to">>
 
@@ -52,8 +52,10 @@ export const withPlacementChanges = (
     ...(wanted === undefined ? [] : topics.map((each) => ({ ...each, to: wanted }))),
     future
   ].filter(({ from, to }) => from !== to)
-  const delays = pauseWarnings(state, document.name, placements)
-  const preview = { ...surveyed, placements, warnings: [...delays, ...(surveyed.warnings ?? [])] }
+  const isDelayed =
+    storedMirrorOf(state, document.name)?.isPaused && placements.some(({ topic }) => topic !== undefined)
+  const delay = `the mirror is paused, so its topics keep their placement until you run \`meridian mirror resume ${document.name}\``
+  const preview = { ...surveyed, placements, warnings: [...(isDelayed ? [delay] : []), ...(surveyed.warnings ?? [])] }
   const warn = (text: string): SourcePreview => ({ ...preview, warnings: [text, ...preview.warnings] })
 
   const ended = placements.filter(isPinned)
@@ -70,16 +72,6 @@ export const withPlacementChanges = (
   return warn(
     `future topics get the placement ${future.to}, although these topics stay pinned: ${subjectsText(pinned)}: to pin all topics, set settings.${PLACEMENT_CONFIG}`
   )
-}
-
-const pauseWarnings = (
-  state: LogState,
-  name: string,
-  changes: ReadonlyArray<PlacementChange>
-): ReadonlyArray<string> => {
-  const isPaused = storedMirrorOf(state, name)?.isPaused === true
-  if (!isPaused || changes.every(({ topic }) => topic === undefined)) return []
-  return [`the mirror is paused, so its topics keep their placement until you run \`meridian mirror resume ${name}\``]
 }
 
 const isPinned = ({ from }: Pick<PlacementChange, "from">): boolean => pinIn(from) !== undefined

@@ -77,19 +77,21 @@ export const buildPreview = Effect.fnUntraced(function* (
   const { all, planned } = yield* surveyTopics(mirror)
   const copied = planned.filter(({ plan }) => plan.kind === "create" || plan.kind === "follow")
   const listed = yield* readSourceGroups(mirror, new Set(copied.map(({ source }) => source.name)))
-  const sampled = yield* Effect.result(findTransactional(mirror, planned))
+  const created = planned.filter(({ plan }) => plan.kind === "create")
+  const sampled = yield* Effect.result(findTransactional(mirror, created))
   const transactional = sampled._tag === "Success" ? sampled.success : new Set<string>()
-  const newTopics = planned.flatMap(({ source, name, plan }) =>
-    plan.kind === "create" ? [[source.name, name] as const] : []
-  )
+  const newTopics = created.map(({ source, name }) => [source.name, name] as const)
   const found = acls === undefined ? undefined : yield* surveyAcls(mirror, newTopics)
   const entities = quotas && (yield* surveyQuotas(mirror)).map(({ entity }) => quotaEntityText(entity))
   const feed = yield* previewFeed(mirror, planned)
   const exposure = yield* findAccessProblem(mirror)
   const localNames = new Map(copied.map(({ source, name }) => [source.name, name]))
-  const groupIds = listed.all
   const names = all.map(({ name }) => name)
   const chosen = new Set(planned.map(({ source }) => source.name))
+  const forecastOf = ({ source, name, plan }: PlannedTopic): OffsetForecast =>
+    plan.kind === "follow"
+      ? offsetForecastOf(mirror.log.state, plan.topic)
+      : newTopicForecastOf(name, transactional.has(source.name))
   return {
     topics: planned.map(({ source, name, plan }) => ({
       sourceTopic: source.name,
@@ -106,12 +108,12 @@ export const buildPreview = Effect.fnUntraced(function* (
         why: isInternal ? "internal to the source" : exclusionOf(topics, name)
       })),
     groups: {
-      matched: groupIds.filter((group) => isIncluded(groups, group)).length,
-      all: groupIds.length,
+      matched: listed.all.filter((group) => isIncluded(groups, group)).length,
+      all: listed.all.length,
       copied: listed.groups.map(({ groupId }) => groupId)
     },
     warnings: [...sourceWarnings, ...feed.warnings].slice(0, mirrorLimits.mirrorProblemsShown),
-    ...(mirror.document.reverse === true && { forecasts: forecastsOf(mirror, copied, transactional) }),
+    ...(mirror.document.reverse === true && { forecasts: copied.map(forecastOf) }),
     acls: found && { here: found.wanted.length, all: found.all.length },
     differences: yield* compareClusters({ ...mirror, state: mirror.log.state, topics: localNames }),
     skipped: [...(listed.areListed ? [] : [NO_GROUPS]), ...(found?.skipped ?? [])],
@@ -125,7 +127,7 @@ export const buildPreview = Effect.fnUntraced(function* (
       ...unmatched("topics.include", topics.include, names),
       ...unmatchedNew(mirror, "topics", "exclude", [...names, ...awaitedTopicsOf(mirror)]),
       ...unmatched("topics.rename", Object.keys(topics.rename ?? {}), [...chosen]),
-      ...unmatchedOptional(mirror, "groups", groupIds),
+      ...unmatchedOptional(mirror, "groups", listed.all),
       ...unmatchedOptional(mirror, "quotas", entities ?? []),
       ...unmatchedOptional(mirror, "acls", found?.all.map(({ principal }) => principal) ?? [])
     ]
@@ -148,17 +150,6 @@ const awaitedTopicsOf = ({ log, document }: OpenMirror): ReadonlyArray<string> =
   ...retiredNamesOf(log.state).flatMap(({ sourceTopic }) => sourceTopic ?? [])
 ]
 
-const forecastsOf = (
-  { log }: OpenMirror,
-  copied: ReadonlyArray<PlannedTopic>,
-  transactional: ReadonlySet<string>
-): ReadonlyArray<OffsetForecast> =>
-  copied.map(({ source, name, plan }) =>
-    plan.kind === "follow"
-      ? offsetForecastOf(log.state, plan.topic)
-      : newTopicForecastOf(name, transactional.has(source.name))
-  )
-
 /**
  * Rejects a document under which no topic can be copied. The check does not apply to a mirror that already has topics,
  * because the new document may fix the problems of those topics.
@@ -170,16 +161,11 @@ const nothingToCopy = ({ log, document }: OpenMirror, planned: ReadonlyArray<Pla
     ? [{ path: "topics", message: "none of the matched topics can be copied: the table gives the fix for each" }]
     : []
 
-interface FeedPreview {
-  readonly problems: ReadonlyArray<Problem>
-  readonly warnings: ReadonlyArray<string>
-}
-
 /** Checks a mirror document's field `reverse` against the promoted topics and the permissions at the source. */
 const previewFeed = Effect.fnUntraced(function* (
   { document: { name, reverse }, log, source }: OpenMirror,
   planned: ReadonlyArray<PlannedTopic>
-): Effect.fn.Return<FeedPreview, ClusterError> {
+): Effect.fn.Return<Required<Pick<SourcePreview, "problems" | "warnings">>, ClusterError> {
   const fed = new Set(fedBackTopicsOf(log.state, name).map(({ topic }) => topic.name))
   if (reverse !== true) {
     const message = `must stay true while topics are fed back (${namesText([...fed].toSorted())}): \`meridian mirror end-feed ${name} --topic '*'\` gives up their way back`
@@ -194,16 +180,10 @@ const previewFeed = Effect.fnUntraced(function* (
   const denied = results.flat().filter(({ errorCode }) => errorCode === errorCodes.TOPIC_AUTHORIZATION_FAILED)
   const warning = (topics: ReadonlyArray<{ readonly name: string }>, text: string): ReadonlyArray<string> =>
     topics.length === 0 ? [] : [`${text}: ${namesText(topics.map((topic) => topic.name))}`]
-  return {
-    problems: [],
-    warnings: [
-      ...warning(unfed, "`reverse` applies only to later promotions, so these topics have no way back"),
-      ...warning(
-        denied,
-        "the mirror's user lacks the Alter permission, so the reverse feed cannot add partitions to these topics at the source"
-      )
-    ]
-  }
+  const noWayBack = "`reverse` applies only to later promotions, so these topics have no way back"
+  const noAlter =
+    "the mirror's user lacks the Alter permission, so the reverse feed cannot add partitions to these topics at the source"
+  return { problems: [], warnings: [...warning(unfed, noWayBack), ...warning(denied, noAlter)] }
 })
 
 const OLD_SOURCE = "the source must have Kafka 2.5 or later: upgrade it, or mirror it without `forward` and `reverse`"
@@ -237,11 +217,9 @@ export const unmatched = (
  * Returns the new topics that have a partition that ends with a transaction marker or inside a transaction. Other
  * transactional topics are detected later, while they are copied.
  */
-const findTransactional = Effect.fnUntraced(function* ({ source }: OpenMirror, planned: ReadonlyArray<PlannedTopic>) {
+const findTransactional = Effect.fnUntraced(function* ({ source }: OpenMirror, created: ReadonlyArray<PlannedTopic>) {
   const timeoutMs = mirrorLimits.mirrorRequestMs
-  const places = planned.flatMap(({ source: { name, partitions }, plan }) =>
-    plan.kind === "create" ? placesOf(name, partitions) : []
-  )
+  const places = created.flatMap(({ source: { name, partitions } }) => placesOf(name, partitions))
   const ends = yield* listOffsetsAt(source, places, "latest", timeoutMs)
   const lasts = ends.map((end) => ({ ...end, offset: Math.max(0, end.offset - 1) }))
   const found = yield* fetchOnce(source, lasts, { partitionBytes: MARKER_BYTES_MAX, timeoutMs })

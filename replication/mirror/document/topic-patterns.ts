@@ -35,10 +35,9 @@ export const withoutExcluding = (pattern: string): string =>
  */
 export const isSelected = (patterns: ReadonlyArray<string>, name: string): boolean => {
   const included = patterns.filter((pattern) => !pattern.startsWith(EXCLUDING))
-  const isExcluded = patterns.some(
-    (pattern) => pattern.startsWith(EXCLUDING) && matches(withoutExcluding(pattern), name)
-  )
-  return !isExcluded && (included.length === 0 || included.some((pattern) => matches(pattern, name)))
+  const excludes = (pattern: string) => pattern.startsWith(EXCLUDING) && matches(withoutExcluding(pattern), name)
+  if (patterns.some(excludes)) return false
+  return included.length === 0 || included.some((pattern) => matches(pattern, name))
 }
 
 /** Returns the reason why a topic is not included. */

@@ -90,10 +90,8 @@ export class SourceRoutes {
   }
 
   #openChannel(broker: Broker, connection: number): Channel {
-    const { mirror, source, onChange } = this.#options
     return new Channel({
-      mirror,
-      source,
+      ...this.#options,
       broker: broker.address,
       connection,
       readTopicIds: broker.readTopicIds,
@@ -102,7 +100,7 @@ export class SourceRoutes {
       onBrokerFailed: (error) => {
         broker.failure = error
         this.#probe(broker)
-        onChange()
+        this.#options.onChange()
       }
     })
   }

@@ -40,14 +40,12 @@ export const findStaleWrites = (
 
 export const replaceStaleWrites = (batches: Buffer, stale: ReadonlyArray<OffsetRange>): Buffer => {
   if (stale.length === 0) return batches
-  const [parts, offsets] = [new Array<Buffer>(), new Set(stale.map(({ offset }) => offset))]
-  batchHeader.walkBatches(batches, (at, length) => {
-    const isStale = offsets.has(batchHeader.baseOffset(batches, at))
-    parts.push(
-      isStale ? buildEmptyBatch({ baseOffset: batchHeader.lastOffset(batches, at) }) : batches.subarray(at, at + length)
-    )
-  })
-  return Buffer.concat(parts)
+  const offsets = new Set(stale.map(({ offset }) => offset))
+  const replace = (batch: Buffer): Buffer =>
+    offsets.has(batchHeader.baseOffset(batch, 0))
+      ? buildEmptyBatch({ baseOffset: batchHeader.lastOffset(batch, 0) })
+      : batch
+  return Buffer.concat(batchHeader.splitBatches(batches).map(replace))
 }
 
 /** Separates the source's batches that `replaceStaleWrites` has replaced in `here`, in any term, from all others. */

@@ -7,7 +7,7 @@
  * Commits and markers are ordered by seq, because the database's clock can go back in a failover. The log state does not
  * store the seq of a commit, so an offset waits for all markers up to the seq at which this agent first read it.
  */
-import { Effect } from "effect"
+import { type Effect } from "effect"
 import { type CommittedOffset } from "#core/log/features/groups/group-offsets.ts"
 import { type GroupPartition, groupPartitionKeyOf } from "#core/log/features/offset-writes/offset-writes.ts"
 import { type LogState } from "#core/log/state/log-state.ts"

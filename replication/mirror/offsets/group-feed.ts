@@ -119,28 +119,11 @@ export const feedGroups = Effect.fnUntraced(function* (
     .toSorted((left, right) => (left.group < right.group ? -1 : 1))
 })
 
-/**
- * A client may commit at the source while the feed waits for the log or checks the topics. If the feed has not seen the
- * source recently, it reads the offsets again. The result tells whether the source's offset has changed.
- */
-const findChanged = (
-  mirror: OpenMirror,
-  groupId: string,
-  seenAtMs: number
-): Effect.Effect<(local: LocalOffset) => boolean, Failure> => {
-  if (mirror.log.databaseMs() - seenAtMs <= mirrorLimits.mirrorComparisonAgeMs) return Effect.succeed(() => false)
-  return Effect.map(readAtSource(mirror, groupId), (sourceOffsetOf) => (local) => sourceOffsetOf(local) !== local.there)
-}
-
 /** Reads the group's offsets at the source, and returns a lookup by partition. */
-const readAtSource = (
-  { log, source }: OpenMirror,
-  groupId: string
-): Effect.Effect<(local: LocalOffset) => number | undefined, Failure> =>
-  Effect.map(fetchOffsetsOfGroup(source, groupId, mirrorLimits.mirrorRequestMs), (offsets) => {
-    const found = offsetsByPlace(offsets)
-    return (local) => found.get(placeText(syncedPlaceOf(log.state, local.state)))
-  })
+const readAtSource = Effect.fnUntraced(function* ({ log, source }: OpenMirror, groupId: string) {
+  const found = offsetsByPlace(yield* fetchOffsetsOfGroup(source, groupId, mirrorLimits.mirrorRequestMs))
+  return ({ state }: LocalOffset) => found.get(placeText(syncedPlaceOf(log.state, state)))
+})
 
 /** Compares the group's offsets with the source's. An outcome is pending if the source may have the later commit. */
 const checkOrder = Effect.fnUntraced(function* (
@@ -215,9 +198,9 @@ export const feedOffsets = Effect.fnUntraced(function* (
   if (due.length === 0) return []
   const recreated = yield* findRecreatedOf(mirror, due)
   const sentAtMs = mirror.log.databaseMs()
-  const outcomes = yield* sendOffsets(mirror, due, { recreated, seenAtMs: readAtMs })
+  const outcomes = yield* sendOffsets(mirror, due, recreated, readAtMs)
   const overtaken = outcomes.flatMap((outcome) => overtakenBy(mirror, outcome) ?? [])
-  yield* sendOffsets(mirror, overtaken, { recreated, seenAtMs: sentAtMs })
+  yield* sendOffsets(mirror, overtaken, recreated, sentAtMs)
   const fed = outcomes.flatMap(({ local, stored }) => (stored === "final" ? [local] : []))
   yield* passToSource(mirror, fed)
   return outcomes
@@ -258,12 +241,6 @@ export const passToSource = (
     { concurrency: mirrorLimits.mirrorCommandsAtOnce, discard: true }
   )
 
-interface Round {
-  readonly recreated: ReadonlySet<TopicState>
-  /** The time at which the source still had the offsets in their `there` fields. */
-  readonly seenAtMs: number
-}
-
 /** A failure affects only the outcomes of its own group. */
 const forEachGroup = <Item extends Pick<Outcome, "local">>(
   items: ReadonlyArray<Item>,
@@ -276,11 +253,15 @@ const forEachGroup = <Item extends Pick<Outcome, "local">>(
     { concurrency: mirrorLimits.mirrorGroupsAtOnce }
   ).pipe(Effect.map((all) => all.flat()))
 
-/** When it returns, the log state has all entries from before the source's responses. */
+/**
+ * `seenAtMs` is the time at which the source still had the offsets in their `there` fields. When the function returns, the
+ * log state has all entries from before the source's responses.
+ */
 const sendOffsets = Effect.fnUntraced(function* (
   mirror: OffsetFeeder,
   offsets: ReadonlyArray<LocalOffset>,
-  { recreated, seenAtMs }: Round
+  recreated: ReadonlySet<TopicState>,
+  seenAtMs: number
 ): Effect.fn.Return<ReadonlyArray<Outcome>, Failure> {
   const durableSeq = mirror.archive.settledSeq()
   const plan = (local: LocalOffset): Effect.Effect<Commit | Outcome> =>
@@ -306,7 +287,7 @@ const sendOffsets = Effect.fnUntraced(function* (
 const planCommit = Effect.fnUntraced(function* (
   mirror: OffsetFeeder,
   local: LocalOffset,
-  recreated: Round["recreated"],
+  recreated: ReadonlySet<TopicState>,
   durableSeq: number
 ): Effect.fn.Return<Commit | Outcome, Failure> {
   const { state } = mirror.log
@@ -330,10 +311,13 @@ const commitGroup = Effect.fnUntraced(function* (
   seenAtMs: number
 ): Effect.fn.Return<ReadonlyArray<Outcome>, Failure> {
   const { log, source, order } = mirror
-  const isChanged = yield* findChanged(mirror, groupId, seenAtMs)
+  // A client may commit at the source while the feed waits for the log or checks the topics. If the feed has not seen the
+  // source recently, it reads the offsets again.
+  const isOutdated = log.databaseMs() - seenAtMs > mirrorLimits.mirrorComparisonAgeMs
+  const sourceOffsetOf = isOutdated ? yield* readAtSource(mirror, groupId) : ({ there }: LocalOffset) => there
   const [outcomes, sent] = [new Array<Outcome>(), new Array<Commit>()]
   for (const commit of own) {
-    if (isChanged(commit.local)) outcomes.push(waiting(commit.local, MAY_BE_OLDER))
+    if (sourceOffsetOf(commit.local) !== commit.local.there) outcomes.push(waiting(commit.local, MAY_BE_OLDER))
     else if (isRewound(mirror, commit.local)) outcomes.push(waiting(commit.local, "has been replaced by a lower one"))
     else sent.push(commit)
   }
@@ -347,12 +331,12 @@ const commitGroup = Effect.fnUntraced(function* (
   const onFailedRequest = (): void => void (hasFailed = true)
   const timeoutMs = mirrorLimits.mirrorRequestMs
   const codes = yield* Effect.result(commitOffsets(source, { groupId, offsets, timeoutMs, onFailedRequest }))
-  for (const [index, commit] of sent.entries()) {
-    const { local, offset: there } = commit
-    if (Result.isFailure(codes)) outcomes.push({ ...failed(local, codes.failure), there, mayBeDelayed: true })
-    else outcomes.push(outcomeOf(commit, codes.success[index]!, hasFailed))
-  }
-  return outcomes
+  const results = sent.map((commit, index): Outcome =>
+    Result.isFailure(codes)
+      ? { ...failed(commit.local, codes.failure), there: commit.offset, mayBeDelayed: true }
+      : outcomeOf(commit, codes.success[index]!, hasFailed)
+  )
+  return [...outcomes, ...results]
 })
 
 const outcomeOf = ({ local, offset: there, isFinal }: Commit, code: number, hasFailedRequest: boolean): Outcome => {

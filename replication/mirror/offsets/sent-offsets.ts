@@ -18,7 +18,10 @@ import { mirrorLimits } from "../limits.ts"
 import { type Failure } from "../mirror-error.ts"
 import { type MirrorServices } from "../mirror-services.ts"
 
-/** The log's position and the database's time before the source was read. */
+/**
+ * The last log entry that this agent had applied (core/model/copied-offset.ts), and the database's time, before it read the
+ * source. The offsets that it has read include all commits up to that time.
+ */
 export interface SourceRead {
   readonly readAtSeq: number
   readonly readAtMs: number

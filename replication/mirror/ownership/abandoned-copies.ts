@@ -5,10 +5,10 @@
  * source shows that it lacks them, so an unreachable source never hides them.
  */
 import { Effect } from "effect"
-import { feedProgressOf, progressSince } from "#core/log/features/feeds/feed-progress.ts"
+import { feedProgressOf } from "#core/log/features/feeds/feed-progress.ts"
 import { type LogState, type PartitionState, type TopicState } from "#core/log/state/log-state.ts"
-import { isMirrored, promotionOf } from "#core/log/features/ownership/topic-ownership.ts"
-import { promotedTopicsOf } from "../carry-over/late-ranges.ts"
+import { isMirrored } from "#core/log/features/ownership/topic-ownership.ts"
+import { promotedTopicsOf, sharedPositionOf } from "../carry-over/late-ranges.ts"
 import { type MirrorDocument } from "../document/mirror-document.ts"
 import { type Failure } from "../mirror-error.ts"
 import { type Observed } from "../status/mirror-report.ts"
@@ -48,10 +48,8 @@ export const abandonedCopiesOf = (
   const current = check?.abandonments === log.abandoned.all.length ? check : undefined
   const [gone, replaceable] = [new Set(current?.goneTopicIds), new Set(current?.replaceableTopicIds)]
   const mirrored = topicsOfMirror(log, mirror).filter((topic) => lacksSharedRecords(log, topic))
-  const promoted = promotedTopicsOf(log, mirror).flatMap(({ topic, promoted: { copiedOffsets } }) => {
-    const promotion = promotionOf(log, topic)
-    const endOf = ({ partition }: PartitionState): number =>
-      promotion === undefined ? (copiedOffsets[partition] ?? 0) : progressSince(log, promotion, partition).offset
+  const promoted = promotedTopicsOf(log, mirror).flatMap(({ topic, promoted: note }) => {
+    const endOf = (state: PartitionState): number => sharedPositionOf(log, { promoted: note, state }).offset
     return topic.partitions.some((state) => lostRangesOf(log, state, endOf(state)).length > 0) ? [topic] : []
   })
   return [...mirrored, ...promoted]
@@ -97,10 +95,9 @@ export const findRecoverable = Effect.fnUntraced(function* (
       carriedOffset > start && lost.some(({ baseOffset }) => baseOffset < (detours.at(-1)?.offset ?? 0))
     if (mayBeCarried || (yield* toSourceRanges(mirror, state, lost)).some(isKept)) recoverable.add(state.topic)
   }
+  const hasAllPartitions = (topic: TopicState) => (there.get(nameOf(topic))?.partitions ?? 0) >= topic.partitions.length
   const copied = [...recoverable].filter(
-    (topic) =>
-      isIncluded(document.topics, nameOf(topic)) &&
-      (there.get(nameOf(topic))?.partitions ?? 0) >= topic.partitions.length
+    (topic) => isIncluded(document.topics, nameOf(topic)) && hasAllPartitions(topic)
   )
   const gaps = yield* findSourceGaps(mirror, copied)
   return { recoverable, replaceable: new Set(copied.filter((topic) => !gaps.has(topic))) }

@@ -13,17 +13,18 @@ import { type CommitLog } from "#core/log/commit-log.ts"
 import { type Precondition, submitWhile } from "#core/log/submit-while.ts"
 import { type LogState, type PartitionState, type TopicState } from "#core/log/state/log-state.ts"
 import { buildVacancyChange, vacancyOf } from "#core/log/features/ownership/reserved-names.ts"
-import { promotionOf, unconfirmedMirrorOf } from "#core/log/features/ownership/topic-ownership.ts"
+import { unconfirmedMirrorOf } from "#core/log/features/ownership/topic-ownership.ts"
 import { limits } from "#core/model/limits.ts"
 import { monotonicMs } from "#core/runtime/monotonic.ts"
 import { firstItemsText } from "#core/model/text/formatting.ts"
 import { pinIn, pinnedRegionOf, PLACEMENT_CONFIG } from "#core/model/topic-placement.ts"
 import { offsetAt } from "#core/client/admin/topics.ts"
 import { abortSearchOf } from "#core/fetch/aborted-transactions.ts"
-import { type OffsetPair, progressSince } from "#core/log/features/feeds/feed-progress.ts"
+import { type OffsetPair } from "#core/log/features/feeds/feed-progress.ts"
 import { tryInSlices } from "#core/runtime/slices.ts"
 import { digestOfRecord } from "#core/records/compare-records.ts"
 import { type RecordCursor } from "#core/records/record-cursor.ts"
+import { type PartitionPlace } from "#core/client/admin/list-offsets.ts"
 import { mirrorLimits } from "../limits.ts"
 import { type Failure, failureText, MirrorError } from "../mirror-error.ts"
 import { type OpenMirror } from "../mirror-services.ts"
@@ -38,12 +39,14 @@ import { loadCommitted, readMirrorPartition } from "../verify/verify.ts"
 import { eachCommittedRecord } from "./translated-ranges.ts"
 import { type MirrorDocument, pinnedSettings } from "../document/mirror-document.ts"
 import { effectiveConfigOf } from "../mirrored-topic.ts"
+import { sharedPositionOf } from "../carry-over/late-ranges.ts"
+import { whileTopic } from "../precondition.ts"
 
 interface Confirmation {
   readonly mirror: string
   readonly owner: "meridian" | "source"
   readonly patterns: ReadonlyArray<string>
-  readonly isDryRun?: boolean
+  readonly isDryRun: boolean
 }
 
 export const unconfirmedTopicsOf = (state: Pick<LogState, "topics">, mirror: string): ReadonlyArray<TopicState> =>
@@ -97,7 +100,7 @@ const unsharedText = (ranges: ReadonlyArray<string>): string => {
 /** Returns the names of the selected topics whose owner was unconfirmed. */
 export const confirmOwner = Effect.fnUntraced(function* (
   log: CommitLog["Service"],
-  { mirror, owner, patterns, isDryRun = false }: Confirmation
+  { mirror, owner, patterns, isDryRun }: Confirmation
 ): Effect.fn.Return<ReadonlyArray<string>, Failure> {
   const { state } = log
   const topics = unconfirmedTopicsOf(state, mirror).filter(({ name }) => isSelected(patterns, name))
@@ -144,12 +147,11 @@ const discardTopics = Effect.fnUntraced(function* (
   topics: ReadonlyArray<TopicState>
 ): Effect.fn.Return<void, Failure> {
   const sourceNames = sourceNamesOf(log.state, mirror)
-  const isDue =
-    ({ topicId }: TopicState): Precondition =>
-    (state) => {
+  const isDue = ({ topicId }: TopicState): Precondition =>
+    whileTopic(topicId, (state) => {
       const topic = state.topicById(topicId)
-      return topic && unconfirmedMirrorOf(topic) !== undefined ? [{ type: "topic", name: topicId }] : undefined
-    }
+      return topic !== undefined && unconfirmedMirrorOf(topic) !== undefined
+    })
   const sourceTopicOf = ({ name }: TopicState): string => sourceNames.get(name) ?? name
   const notes = topics.map((each) => ({ topicId: each.topicId, sourceTopic: sourceTopicOf(each), isDue: isDue(each) }))
   yield* forgetPromotions(log, mirror, notes)
@@ -199,22 +201,13 @@ const findUnshared = Effect.fnUntraced(function* (
   const place = { topic: promoted.sourceTopic, partition: state.partition }
   const sourceStart = yield* offsetAt(mirror.source, place, "earliest", mirrorLimits.mirrorQueryMs)
   const sourceEnd = yield* offsetAt(mirror.source, place, "latest", mirrorLimits.mirrorQueryMs)
-  const shared = sharedPositionOf(mirror.log.state, state, promoted)
+  const shared = sharedPositionOf(mirror.log.state, { promoted, state })
   if (sourceEnd < shared.sourceOffset) return allRecordsOf(state, "the source has truncated a partition")
   const later = yield* compareFrom(mirror, state, shared, { place, sourceStart, sourceEnd, untilMs })
   const deletedEnd = Math.min(shared.offset, yield* findDeletedEnd(mirror, state, sourceStart))
   if (deletedEnd <= state.logStartOffset) return later
   return { ...later, offset: state.logStartOffset, endOffset: Math.max(deletedEnd, later.endOffset) }
 })
-
-const sharedPositionOf = (
-  state: LogState,
-  { topic, partition }: PartitionState,
-  { copiedOffsets }: PromotedTopic
-): OffsetPair => {
-  const [promotion, offset = 0] = [promotionOf(state, topic), copiedOffsets[partition]]
-  return promotion === undefined ? { offset, sourceOffset: offset } : progressSince(state, promotion, partition)
-}
 
 /** Returns this cluster's offset after the last record that the source has deleted, which may be a carried one. */
 const findDeletedEnd = Effect.fnUntraced(function* (mirror: OpenMirror, state: PartitionState, sourceStart: number) {
@@ -225,7 +218,7 @@ const findDeletedEnd = Effect.fnUntraced(function* (mirror: OpenMirror, state: P
 })
 
 interface Search {
-  readonly place: { readonly topic: string; readonly partition: number }
+  readonly place: PartitionPlace
   readonly sourceStart: number
   readonly sourceEnd: number
   readonly untilMs: number

@@ -21,15 +21,6 @@ interface Gap {
   readonly nextOffset: number
 }
 
-/** Returns a warning for each affected topic. The source must have all partitions of the topics. */
-export const findDeletedAtSource = (
-  mirror: OpenMirror,
-  topics: ReadonlyArray<TopicState>
-): Effect.Effect<ReadonlyArray<string>, Failure> =>
-  Effect.map(findSourceGaps(mirror, topics), (gaps) =>
-    Array.from(gaps, ([topic, some]) => warningOf(mirror, topic, some))
-  )
-
 /** Returns the gaps of each affected topic. The source must have all partitions of the topics. */
 export const findSourceGaps = Effect.fnUntraced(function* (
   mirror: OpenMirror,
@@ -48,7 +39,7 @@ export const findSourceGaps = Effect.fnUntraced(function* (
   return Map.groupBy(gaps, ({ state }) => state.topic)
 })
 
-const warningOf = ({ log }: OpenMirror, { name, topicId }: TopicState, gaps: ReadonlyArray<Gap>): string => {
+export const gapWarningOf = ({ log }: OpenMirror, { name, topicId }: TopicState, gaps: ReadonlyArray<Gap>): string => {
   const count = gaps.reduce((sum, { state, nextOffset }) => sum + nextOffset - state.logStartOffset, 0)
   const behind = [...log.state.groups()]
     .filter(({ offsets }) =>

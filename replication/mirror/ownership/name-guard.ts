@@ -76,8 +76,11 @@ const checkName = Effect.fnUntraced(function* (guard: Guard, name: string, creat
     const refusal = yield* checkClaim(guard, { ...claim, isUnfinished }, name, creation)
     if (refusal !== undefined) return refusal
   }
-  if (creation === "automatic")
-    return vacancyOf(log.state, name).kind === "retired" ? retired(name) : unusablePin(guard, name)
+  if (creation === "automatic" && vacancyOf(log.state, name).kind === "retired") {
+    const message = `${name} belongs to the source of a deleted mirror: move its clients to that cluster, or create the topic explicitly`
+    return { owner: "source", message }
+  }
+  if (creation === "automatic") return unusablePin(guard, name)
   if (reservation === undefined) return undefined
   // A name that merely collides with the reserved one says nothing about the source's topic.
   if (reservation.name !== name) return reserved(reservation.name, reservation.mirror)
@@ -98,14 +101,19 @@ const checkClaim = Effect.fnUntraced(function* (
   const found = yield* Effect.result(lookUp(document, sourceTopics))
   if (found._tag === "Failure") {
     const needsSource = isUnfinished && (creation === "automatic" || !isPaused)
-    return needsSource ? unreachable(name, mirror, found.failure) : undefined
+    const message = `${name} matches mirror ${mirror}, whose source may own it and cannot be queried (${failureText(found.failure)}): try again, or, if the source is lost, run \`meridian mirror pause ${mirror}\` and create the topic explicitly`
+    return needsSource ? { owner: "unknown", message } : undefined
   }
   // The mirror never copies a hidden topic, but a reservation shows that the source had this one.
-  if (found.success === "hidden" && reservationOf(log.state, name) !== undefined) return hidden(name, mirror)
+  if (found.success === "hidden" && reservationOf(log.state, name) !== undefined) {
+    const message = `${name} is reserved for mirror ${mirror}, whose user may not describe that topic at the source: grant the permission, or add the topic to topics.exclude`
+    return { owner: "source", message }
+  }
   if (found.success !== "present") {
     // Clients use both clusters, so a client of the source may create the same topic there at any moment.
     const isShared = isUnfinished && document.forward === true
-    return isShared && creation === "automatic" ? notAutomatic(name, mirror) : undefined
+    const message = `${name} matches mirror ${mirror}, which forwards writes: create the topic at the source, or create it explicitly in this cluster`
+    return isShared && creation === "automatic" ? { owner: "unknown", message } : undefined
   }
   if (
     creation !== "validation" &&
@@ -128,11 +136,6 @@ const reserved = (name: string, mirror: string): NameRefusal => ({
   message: `${name} is reserved for mirror ${mirror}: if the mirror no longer copies that topic, create it explicitly`
 })
 
-const retired = (name: string): NameRefusal => ({
-  owner: "source",
-  message: `${name} belongs to the source of a deleted mirror: move its clients to that cluster, or create the topic explicitly`
-})
-
 const unusablePin = ({ log, checkPlacement }: Guard, name: string): NameRefusal | undefined => {
   const placement = placementOf(restrictionsOfName(log.state, name))
   const problem = checkPlacement(placement)
@@ -140,21 +143,6 @@ const unusablePin = ({ log, checkPlacement }: Guard, name: string): NameRefusal 
   const fix = `create the topic with another placement, or run \`meridian topic release ${name}\``
   return { owner: "unknown", message: `${name} keeps the placement ${placementText(placement)} (${problem}): ${fix}` }
 }
-
-const hidden = (name: string, mirror: string): NameRefusal => ({
-  owner: "source",
-  message: `${name} is reserved for mirror ${mirror}, whose user may not describe that topic at the source: grant the permission, or add the topic to topics.exclude`
-})
-
-const notAutomatic = (name: string, mirror: string): NameRefusal => ({
-  owner: "unknown",
-  message: `${name} matches mirror ${mirror}, which forwards writes: create the topic at the source, or create it explicitly in this cluster`
-})
-
-const unreachable = (name: string, mirror: string, error: Failure): NameRefusal => ({
-  owner: "unknown",
-  message: `${name} matches mirror ${mirror}, whose source may own it and cannot be queried (${failureText(error)}): try again, or, if the source is lost, run \`meridian mirror pause ${mirror}\` and create the topic explicitly`
-})
 
 /** `hidden` means that the mirror's user may not describe a topic, which the source reports whether or not it exists. */
 type Presence = "present" | "hidden" | "absent"

@@ -1,18 +1,21 @@
 /**
- * Writes the records of promotions (core/log/features/ownership/topic-ownership.ts). The reverse feed and a rollback
- * depend on them, so a promotion is refused beforehand if the log has no room for them.
+ * Writes the records of promotions (core/log/features/ownership/topic-ownership.ts), and the end of their reverse feeds.
+ * The reverse feed and a rollback depend on the records, so a promotion is refused beforehand if the log has no room for them.
  */
 import { Effect } from "effect"
 import { type CommitLog } from "#core/log/commit-log.ts"
-import { type Precondition, submitWhile } from "#core/log/submit-while.ts"
+import { submitWhile } from "#core/log/submit-while.ts"
 import { type LogState, type TopicState } from "#core/log/state/log-state.ts"
 import { buildConfigure } from "#core/log/state/resource-configs.ts"
 import {
   encodePromotion,
+  holdOf,
   lastPromotionOf,
   linkOf,
   mirrorNameOf,
   ownershipOf,
+  promotionOf,
+  type PromotionRecord,
   promotionResourceOf,
   shiftOf,
   termOf
@@ -23,6 +26,7 @@ import { mirrorLimits } from "../limits.ts"
 import { type MirrorDocument } from "../document/mirror-document.ts"
 import { type Failure, MirrorError } from "../mirror-error.ts"
 import { isSealed, namesText, sourceNameOf } from "../mirrored-topic.ts"
+import { whileTopic } from "../precondition.ts"
 import { type Configure } from "#core/log/features/configs/format.ts"
 
 type Document = Pick<MirrorDocument, "forward" | "reverse">
@@ -67,10 +71,8 @@ export const recordPromotions = (
     Effect.fnUntraced(function* (topic) {
       const { topicId } = topic
       const term = termOf(topic)
-      const isDue: Precondition = (state) =>
-        isSealed(topic) && termOf(topic) === term && lastPromotionOf(state, topicId)?.term !== term
-          ? [{ type: "topic", name: topicId }]
-          : undefined
+      const isUnrecorded = (state: LogState): boolean => lastPromotionOf(state, topicId)?.term !== term
+      const isDue = whileTopic(topicId, (state) => isSealed(topic) && termOf(topic) === term && isUnrecorded(state))
       if (isDue(log.state) === undefined) return
       yield* submitWhile(log, isDue, buildPromotionRecord(log.state, topic, { isFedBack: document.reverse === true }))
       if (isDue(log.state) === undefined || log.state.topicById(topicId) === undefined) return
@@ -105,4 +107,38 @@ export const buildPromotionRecord = (
   })
   const resource = promotionResourceOf(topicId)
   return buildConfigure(resource, state.configsOf(resource), record)
+}
+
+/**
+ * Ends the reverse feed of promoted topics, which gives up their way back. A feed cannot start again, because the
+ * records that it lacks may be deleted or compacted from then on. A dry run fails if a rollback holds one of the topics,
+ * as the real run would.
+ */
+export const endFeeds = (
+  log: CommitLog["Service"],
+  topics: ReadonlyArray<TopicState>,
+  { isDryRun }: { readonly isDryRun: boolean }
+): Effect.Effect<void, Failure> =>
+  Effect.forEach(topics, (topic) => (isDryRun ? checkNotHeld(topic) : endFeed(log, topic)), {
+    concurrency: mirrorLimits.mirrorRecordsAtOnce,
+    discard: true
+  })
+
+const checkNotHeld = (topic: TopicState) => (holdOf(topic) === undefined ? Effect.void : rollbackError(topic))
+
+const rollbackError = ({ name }: TopicState): MirrorError =>
+  new MirrorError({ message: `the feed of ${name} was not ended, because a rollback has started` })
+
+const endFeed = Effect.fnUntraced(function* (log: CommitLog["Service"], topic: TopicState) {
+  const promotion = promotionOf(log.state, topic)
+  // A rollback that holds the topic relies on its feed.
+  const isUnchanged = whileTopic(topic.topicId, (state) => promotionOf(state, topic) === promotion && !holdOf(topic))
+  if (promotion !== undefined) yield* submitWhile(log, isUnchanged, buildFeedEnd(log.state, promotion))
+  if (promotionOf(log.state, topic)?.isFedBack === false) return
+  return yield* rollbackError(topic)
+})
+
+export const buildFeedEnd = (state: Pick<LogState, "configsOf">, promotion: PromotionRecord): Configure => {
+  const resource = promotionResourceOf(promotion.topicId)
+  return buildConfigure(resource, state.configsOf(resource), encodePromotion({ ...promotion, isFedBack: false }))
 }

@@ -23,7 +23,7 @@ import { followedSettings } from "../sync/topic-plan.ts"
 import { unfedTopicWarnings } from "./local-topics.ts"
 import { findSourceTopics, readSourceConfigs, type SourceTopic } from "../source/source-cluster.ts"
 import { findUnwritableTopics } from "../source/write-permission.ts"
-import { findDeletedAtSource } from "./deleted-at-source.ts"
+import { findSourceGaps, gapWarningOf } from "./deleted-at-source.ts"
 import { ALL_BROKERS } from "#core/log/format/resource.ts"
 
 type Configs = ReadonlyMap<string, string>
@@ -62,7 +62,7 @@ export const checkRollback = Effect.fnUntraced(function* (
       ...(document.acls === undefined ? [] : [ACLS]),
       ...(document.quotas === undefined ? [] : [QUOTAS]),
       ...unfedTopicWarnings(log.state, document),
-      ...(yield* findDeletedAtSource(mirror, accepted)),
+      ...Array.from(yield* findSourceGaps(mirror, accepted), ([topic, gaps]) => gapWarningOf(mirror, topic, gaps)),
       ...linesOf("warnings")
     ]
   }
@@ -91,11 +91,9 @@ export const checkFedTopics = Effect.fnUntraced(function* (
       unwritable.get(promotion.sourceTopic) ??
       snapshotProblem(log.state, topic) ??
       unpinProblem(mirror, topic)
-    const findings =
-      problem === undefined
-        ? checkConfigs(mirror, topic, configs === undefined || "_tag" in configs ? undefined : configs)
-        : { refusals: [problem], warnings: [] }
-    return { topic: topic.name, ...findings }
+    if (problem !== undefined) return { topic: topic.name, refusals: [problem], warnings: [] }
+    const known = configs === undefined || "_tag" in configs ? undefined : configs
+    return { topic: topic.name, ...checkConfigs(mirror, topic, known) }
   })
 })
 

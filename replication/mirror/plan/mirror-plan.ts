@@ -23,8 +23,8 @@ import {
   STEPS,
   type SyncProgress,
   type TopicPlan
-} from "#replication/mirror/plan/plan-document.ts"
-import { commandOf } from "#replication/mirror/plan/plan-words.ts"
+} from "./plan-document.ts"
+import { commandOf } from "./plan-words.ts"
 import { isoTime } from "#core/model/text/formatting.ts"
 import { concerning } from "../differences/difference.ts"
 import { mirrorLimits } from "../limits.ts"
@@ -240,7 +240,7 @@ const planFedBack = (facts: Facts, status: FedTopicStatus): TopicPlan => {
     sourceTopic: status.sourceTopic,
     stage: holdOf(topic) === undefined ? "fed-back" : "rolling-back",
     sourceProducers: late.length > 0 || isWatched ? late : null,
-    movedProducers: [],
+
     findingsOf: (situation) => rollbackFindings(situation, status, refusals)
   })
 }
@@ -257,7 +257,7 @@ const planPromoted = (
     sourceTopic,
     stage: unconfirmedMirrorOf(state) === undefined ? "promoted" : "unconfirmed",
     sourceProducers: isWatched ? lateProducersOf(facts, sourceTopic) : null,
-    movedProducers: [],
+
     findingsOf: (situation) => [
       ...promotedFindings(situation, isMirrorDone),
       // The migration is not complete while the source has a topic that the mirror cannot copy.
@@ -271,7 +271,7 @@ const planPromoted = (
 interface TopicFacts extends Pick<Situation, "stage" | "sourceProducers"> {
   readonly topic: TopicState
   readonly sourceTopic: string
-  readonly movedProducers: ReadonlyArray<MovedProducer>
+  readonly movedProducers?: ReadonlyArray<MovedProducer>
   readonly findingsOf: (situation: Situation) => ReadonlyArray<Finding>
 }
 
@@ -282,9 +282,9 @@ const planTopic = (facts: Facts, given: TopicFacts): TopicPlan => {
   const { topic, sourceTopic, stage, sourceProducers } = given
   const readers = facts.readers.get(topic.topicId) ?? []
   const shares = facts.shareReaders.get(topic.name) ?? []
-  const sharesThere = shares
-    .filter((each) => each.hasMembersAtSource)
-    .map(({ group }) => ({ group, hasMembers: true, lastCommitAt: null }))
+  const sharesThere = shares.flatMap(({ group, hasMembersAtSource: hasMembers }) =>
+    hasMembers ? [{ group, hasMembers, lastCommitAt: null }] : []
+  )
   const sharesHere = shares.filter((each) => each.hasMembersHere).map(({ group }) => group)
   const shareGroups = shares.map(({ group, repeatedHere, repeatedAtSource }) => ({
     group,
@@ -308,7 +308,7 @@ const planTopic = (facts: Facts, given: TopicFacts): TopicPlan => {
     stage,
     sourceProducers: shortened(sourceProducers),
     sourceGroups: shortened(sourceGroups),
-    movedProducers: shortenedTo(given.movedProducers, facts.options.clientsMax),
+    movedProducers: shortenedTo(given.movedProducers ?? [], facts.options.clientsMax),
     movedGroups: shortened(movedGroups),
     ...(shares.length > 0 && { shareGroups: shortenedTo(shareGroups, facts.options.clientsMax) }),
     blockers: blockers.slice(0, mirrorLimits.mirrorNamesShown),

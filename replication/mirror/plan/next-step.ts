@@ -5,13 +5,7 @@
  * the step that resolves it, and the most urgent of those steps is the next one.
  */
 import { type TopicState } from "#core/log/state/log-state.ts"
-import {
-  type SourceGroup,
-  type SourceProducer,
-  type Stage,
-  type Step,
-  STEPS
-} from "#replication/mirror/plan/plan-document.ts"
+import { type SourceGroup, type SourceProducer, type Stage, type Step, STEPS } from "./plan-document.ts"
 import { durationText, isoTime } from "#core/model/text/formatting.ts"
 import { type Difference } from "../differences/difference-document.ts"
 import { blockerOf } from "../differences/difference.ts"

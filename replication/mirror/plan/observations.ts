@@ -19,21 +19,21 @@ import { changesBetween, type Snapshot, takeSnapshot } from "../promotion/source
 import { type SourceGroups } from "../source/source-groups.ts"
 import { isRecent } from "./direct-producers.ts"
 
-/** Finds the groups that use the source. A consumer that assigns its own partitions is noticed only by its commits. */
-export class GroupActivity {
-  #last: Snapshot | undefined
-  readonly #committedAtMs = new Map<string, number>()
-
-  /**
-   * A change counts as a commit only for the groups in `outdated`, whose offsets the mirror had to copy. The offsets of a
-   * group also change when the reverse feed commits them, and when a topic leaves the mirror.
-   */
-  observe(mirror: OpenMirror, groups: SourceGroups, outdated: ReadonlySet<string>): Effect.Effect<Observed, Failure> {
-    return Effect.map(takeSnapshot(mirror, [], groups), (snapshot) => {
+/**
+ * Returns a function that finds the groups that use the source. A consumer that assigns its own partitions is noticed only
+ * by its commits.
+ *
+ * A change counts as a commit only for the groups in `outdated`, whose offsets the mirror had to copy. The offsets of a
+ * group also change when the reverse feed commits them, and when a topic leaves the mirror.
+ */
+export const makeGroupObserver = (mirror: OpenMirror) => {
+  let last: Snapshot | undefined
+  const committedAtMs = new Map<string, number>()
+  return (groups: SourceGroups, outdated: ReadonlySet<string>): Effect.Effect<Observed, Failure> =>
+    Effect.map(takeSnapshot(mirror, [], groups), (snapshot) => {
       const atMs = Math.round(mirror.log.databaseMs())
-      const committedAtMs = this.#committedAtMs
-      const changed = changesBetween(this.#last ?? snapshot, snapshot).groups
-      this.#last = snapshot
+      const changed = changesBetween(last ?? snapshot, snapshot).groups
+      last = snapshot
       for (const group of changed) if (outdated.has(group)) committedAtMs.set(group, atMs)
       for (const [group, lastAtMs] of committedAtMs) if (!isRecent(lastAtMs, atMs)) committedAtMs.delete(group)
       const withMembers = new Set(snapshot.groupsWithMembers)
@@ -44,7 +44,6 @@ export class GroupActivity {
       }))
       return groups.areListed ? { groups: { atMs, active } } : {}
     })
-  }
 }
 
 /** Makes the checks of a rollback that need the source. */

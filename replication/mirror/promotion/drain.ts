@@ -25,12 +25,7 @@ import { type OpenMirror } from "../mirror-services.ts"
 import { divergedOf, divergedText, isSealed, sourceNameOf } from "../mirrored-topic.ts"
 import { topicsOfMirror } from "../mirrors-in-log.ts"
 import { isUnverified, missedTombstonesText } from "../copy/missed-tombstones.ts"
-import {
-  hasOpenTransactions,
-  openTransactionText,
-  pendingOffsetsText,
-  type TransactionOptions
-} from "./open-transactions.ts"
+import { hasOpenTransactions, openTransactionText, pendingOffsetsText } from "./open-transactions.ts"
 import { awaitCopied, type Behind, type ComparedEnds, compareEnds, isCaughtUp } from "../ownership/source-ends.ts"
 import { producersText } from "../status/problems.ts"
 import {
@@ -53,11 +48,13 @@ import { surveyTopics, syncTopics, topicProblemsOf, uncopiedOf } from "../sync/t
 import { type IsSwitched, untrackedProducerWarnings } from "../forward/switched-producers.ts"
 import { checkFeedPermissions } from "../source/write-permission.ts"
 
-export interface DrainOptions extends TransactionOptions {
+export interface DrainOptions {
   /** Topic patterns. An empty list selects all topics of the mirror. */
   readonly topics: ReadonlyArray<string>
   readonly allowsActiveClients: boolean
   readonly allowsAbandoned: boolean
+  /** `--allow-transactional`: the promotion aborts open transactions instead of being refused. */
+  readonly allowsTransactional: boolean
   readonly isDryRun: boolean
   /** The summary of the source's offsets that the previous response returned, or `now` to start the quiet period. */
   readonly since: Baseline | "now"
@@ -125,7 +122,7 @@ export const drain = Effect.fnUntraced(function* (
   const readGroups = readSourceGroups(mirror, new Set(comparable.map(sourceNameOf)), { requireStable })
   const source = yield* readGroups
   const shares = yield* syncShareGroups(mirror, comparable, { listed: source.shareGroups, isDryRun: true })
-  const { watch, activity } = yield* watchSource(mirror, options, { ends, groups: source, shares, direct })
+  const { watch, activity } = yield* watchSource(mirror, options, ends, source, shares, direct)
   const drained: Drained = {
     topics,
     isComplete: false,
@@ -206,20 +203,14 @@ const withGroups = (drained: Drained, groups: ReadonlyArray<GroupSync>): Drained
  * Topics in message format 0 cannot be searched by time. That failure is only a warning, because it must not prevent a
  * dry run. With `forward`, the recent writes would mostly be this cluster's own, so they are not reported.
  */
-const addRecentWrites = (
-  mirror: OpenMirror,
-  drained: Drained,
-  ends: ReadonlyArray<PartitionOffset>
-): Effect.Effect<Drained> =>
-  mirror.document.forward === true
-    ? Effect.succeed(drained)
-    : Effect.match(findRecentWrites(mirror, ends), {
-        onSuccess: (recentWrites) => ({ ...drained, recentWrites }),
-        onFailure: (error) => ({
-          ...drained,
-          warnings: [...drained.warnings, `recent writers are unknown: ${failureText(error)}`]
-        })
-      })
+const addRecentWrites = (mirror: OpenMirror, drained: Drained, ends: ReadonlyArray<PartitionOffset>) => {
+  if (mirror.document.forward === true) return Effect.succeed(drained)
+  const warn = (text: string): Drained => ({ ...drained, warnings: [...drained.warnings, text] })
+  return Effect.match(findRecentWrites(mirror, ends), {
+    onSuccess: (recentWrites): Drained => ({ ...drained, recentWrites }),
+    onFailure: (error) => warn(`recent writers are unknown: ${failureText(error)}`)
+  })
+}
 
 /**
  * Marks the topics as draining, so that producers get a retriable error. The mark expires, and is renewed when half of
@@ -277,13 +268,6 @@ const checkTopics = Effect.fnUntraced(function* (
 
 const OVERRIDE = "stop its clients and try again, or add --allow-active-clients"
 
-interface Observed {
-  readonly ends: ReadonlyArray<PartitionOffset>
-  readonly groups: SourceGroups
-  readonly shares: SyncedShares
-  readonly direct: DirectWrites | undefined
-}
-
 /**
  * `activity` holds the refusals that active clients cause. A dry run watches the source even if active clients are
  * allowed, so that it can list them.
@@ -291,7 +275,10 @@ interface Observed {
 const watchSource = Effect.fnUntraced(function* (
   mirror: OpenMirror,
   { allowsActiveClients, isDryRun, since: given }: DrainOptions,
-  { ends, groups, shares, direct }: Observed
+  ends: ReadonlyArray<PartitionOffset>,
+  groups: SourceGroups,
+  shares: SyncedShares,
+  direct: DirectWrites | undefined
 ): Effect.fn.Return<{ readonly watch?: Watch; readonly activity: ReadonlyArray<string> }, Failure> {
   if (allowsActiveClients && !isDryRun) return { activity: [] }
   const { forward = false, reverse = false } = mirror.document

@@ -10,11 +10,6 @@ import { type TopicState } from "#core/log/state/log-state.ts"
 import { mirrorLimits } from "../limits.ts"
 import { producersText } from "../status/problems.ts"
 
-export interface TransactionOptions {
-  /** `--allow-transactional`: the promotion aborts open transactions instead of being refused. */
-  readonly allowsTransactional: boolean
-}
-
 export const hasOpenTransactions = (topic: TopicState): boolean => openProducersOf(topic).length > 0
 
 const ADVICE = "wait until the source has committed or aborted it and try again, or add --allow-transactional"

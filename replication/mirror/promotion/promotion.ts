@@ -19,7 +19,7 @@ import { buildAborts } from "../copy/copied-batches.ts"
 import { failureOf } from "../copy/partition-copier.ts"
 import { LACKS_ABANDONED, lacksSharedRecords } from "../ownership/abandoned-copies.ts"
 import { drain, type Drained, type DrainOptions, unsealedOf } from "./drain.ts"
-import { type Failure, MirrorError } from "../mirror-error.ts"
+import { type Failure, MirrorError, requireDone } from "../mirror-error.ts"
 import { renewCommittedOffsets } from "../sync/mirror-groups.ts"
 import { type MirrorServices, type OpenMirror } from "../mirror-services.ts"
 import { isSealed, isTransactional, sourceNameOf } from "../mirrored-topic.ts"
@@ -31,7 +31,9 @@ import { liftExpiredHolds } from "../ownership/holds.ts"
 import { recordPromotions, recordRefusals } from "../ownership/promotion-records.ts"
 import { recordPromoted, promotedOf, type PromotedTopic } from "./promoted-topics.ts"
 import { changeOwnership } from "../ownership/topic-changes.ts"
-import { protectedTopicsOf, protectUnsyncedGroups, unprotectedWarnings } from "../shares/unsynced-groups.ts"
+import { LOST_STARTS_RESOURCE, mayHaveLostStarts, withPromotedTopics } from "#core/log/features/shares/lost-starts.ts"
+import { changeConfigs } from "#core/log/change-configs.ts"
+import { errorCodes } from "#core/protocol/error-codes.ts"
 import { isSelected } from "../document/topic-patterns.ts"
 import { type ThroughputForecast } from "../throughput/forecast-document.ts"
 
@@ -96,21 +98,19 @@ const advance = Effect.fnUntraced(function* (
 ): Effect.fn.Return<Promotion, Failure> {
   const { log, document } = mirror
   const unsealed = unsealedOf(mirror, options.topics)
-  const refusalsOf = (topics: ReadonlyArray<TopicState>): ReadonlyArray<string> =>
-    recordRefusals(log.state, document, topics)
   const isInTerm = inPresentTerm(unsealed)
   const needsHold = (): boolean =>
     "source" in mirror && mayHaveForwarded(log.state.configsOf(mirrorResource(document.name)))
   // If `forward` is turned on during the seal, the topics stay unsealed, and the next request holds their writes.
   const isDue = (topic: TopicState): boolean => isInTerm(topic) && !needsHold()
-  const mayChange = !options.isDryRun && refusalsOf(unsealed).length === 0
+  const mayChange = !options.isDryRun && recordRefusals(log.state, document, unsealed).length === 0
   // If all selected topics are already sealed or promoted, only a dry run contacts the source. If the mirror has no
   // topics at all, the source is contacted, because the mirror may not have created its topics yet.
   const hasNoTopics = chosenOf(mirror, options).length === 0 && promotedOf(log.state, document.name).size === 0
   const needsSource = unsealed.length > 0 || hasNoTopics || options.isDryRun
   const { topics, isComplete, behind, ...found } =
     "source" in mirror && needsSource ? yield* drain(mirror, options, mayChange) : undrained(mirror, unsealed)
-  const refusals = [...found.refusals, ...refusalsOf(topics)]
+  const refusals = [...found.refusals, ...recordRefusals(log.state, document, topics)]
   const isReady = isComplete && refusals.length === 0 && !options.isDryRun
   if (isReady && topics.length > 0) {
     if ("source" in mirror && needsHold()) refusals.push(...(yield* sealUnderHold(mirror, topics, options)))
@@ -124,15 +124,17 @@ const advance = Effect.fnUntraced(function* (
   const promoted = [...bySourceName.values()]
     .filter(({ topic }) => isSelected(options.topics, topic) && !isSealed(log.state.topicByName(topic) ?? NO_TOPIC))
     .toSorted((left, right) => (left.topic < right.topic ? -1 : 1))
+  // The warning depends on the log state, because any agent may have released the topics. The limit refuses only a new note.
+  const isUnprotected = !options.isDryRun && promoted.length > 0 && log.state.configsOf(LOST_STARTS_RESOURCE).size === 0
   return {
     ...found,
-    warnings: options.isDryRun ? found.warnings : [...unprotectedWarnings(log, promoted), ...found.warnings],
+    warnings: isUnprotected ? [UNPROTECTED, ...found.warnings] : found.warnings,
     pending: chosenOf(mirror, options).map((topic) => pendingOf(topic, isSealed(topic) ? 0 : behind.get(topic))),
     refusals,
     ...(options.isDryRun &&
       document.reverse === true && { forecasts: topics.map((topic) => offsetForecastOf(log.state, topic)) }),
     promoted,
-    earliestStartTopics: protectedTopicsOf(log, promoted)
+    earliestStartTopics: protectedTopicsOf(mirror, promoted)
   }
 })
 
@@ -203,7 +205,7 @@ export const release = Effect.fnUntraced(function* (
     { concurrency: "unbounded" }
   )
   // This note comes last, so that it cannot take the last config resource from the records above.
-  yield* protectUnsyncedGroups(log, topics)
+  yield* protectUnsyncedGroups(mirror, topics)
   yield* Effect.forEach(
     topics.flatMap(({ partitions }) => partitions),
     Effect.fnUntraced(function* (partition) {
@@ -259,3 +261,25 @@ export const abortOpenTransactions = (
     buffer.append([batch], ([outcome]) => resume(Effect.succeed(failureOf(outcome!))))
   })
 }
+
+/**
+ * Keeps unsynced share groups from skipping jobs (core/log/features/shares/lost-starts.ts). A delayed command is harmless,
+ * so it needs no precondition. The limit on config resources must not block a promotion.
+ */
+const protectUnsyncedGroups = Effect.fnUntraced(function* ({ log }: Mirror, topics: ReadonlyArray<TopicState>) {
+  const topicIds = topics.map(({ topicId }) => topicId)
+  const outcome = yield* changeConfigs({ log }, LOST_STARTS_RESOURCE, (note) =>
+    withPromotedTopics(note, topicIds, log.databaseMs())
+  )
+  if (outcome.errorCode !== errorCodes.POLICY_VIOLATION) yield* requireDone(outcome)
+})
+
+/** Returns the names of the promoted topics whose deadline has not passed. */
+const protectedTopicsOf = ({ log }: Mirror, promoted: ReadonlyArray<PromotedTopic>): ReadonlyArray<string> =>
+  promoted
+    .flatMap(({ topic }) => log.state.topicByName(topic) ?? [])
+    .filter(({ topicId }) => mayHaveLostStarts(log.state, log.databaseMs(), topicId))
+    .map(({ name }) => name)
+
+const UNPROTECTED =
+  "share groups without a start offset may skip jobs, because the limit on config resources was reached or an older agent made the promotion: set their offsets before their workers move"

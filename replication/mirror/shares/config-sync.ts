@@ -74,19 +74,13 @@ const syncConfig = Effect.fnUntraced(function* (
 })
 
 /** The value is noted only when the source reports it, because its brokers return the old value for a moment. */
-const feedConfig = (
-  { source, groupId, note }: GroupRound,
-  name: string,
-  value: string
-): Effect.Effect<Warnings, Failure> =>
-  note.check().pipe(
-    Effect.andThen(
-      alterConfigs(source, { type: "group", name: groupId }, new Map([[name, value]]), {
-        timeoutMs: mirrorLimits.mirrorRequestMs
-      })
-    ),
-    Effect.as([]),
+const feedConfig = ({ source, groupId, note }: GroupRound, name: string, value: string) => {
+  const options = { timeoutMs: mirrorLimits.mirrorRequestMs }
+  return note.check().pipe(
+    Effect.andThen(alterConfigs(source, { type: "group", name: groupId }, new Map([[name, value]]), options)),
+    Effect.as<Warnings>([]),
     Effect.catchIf(isRefusal, (refusal) =>
       Effect.succeed([`${name}=${value} is not fed: ${refusalText(refusal, "AlterConfigs")}`])
     )
   )
+}

@@ -202,10 +202,8 @@ const linesOf = (steps: ReadonlyArray<Step>, textOf: (step: Step) => string | un
 const sumOf = (counts: ReadonlyArray<number | null>): number | null =>
   counts.reduce((sum, count) => (sum === null || count === null ? null : sum + count), 0)
 
-const repeatedHereOf = (
-  round: GroupRound,
-  { state, there, finishedThere, isDiverged, isTopicReadThere }: Step
-): number | null => {
+const repeatedHereOf = (round: GroupRound, step: Step): number | null => {
+  const { state, there, finishedThere, isDiverged, isTopicReadThere } = step
   const share = shareOf(round, state)
   if (share === undefined || isDiverged) return null
   const countUpTo = (end: number): number => Math.max(0, end - Math.max(storedStartOf(share), state.logStartOffset))

@@ -25,20 +25,15 @@ export const sampleBatches = Effect.fnUntraced(function* (
   from: PartitionOffset
 ): Effect.fn.Return<ReadonlyArray<SampledBatch>, ClusterError> {
   const { batches } = yield* fetchAt(source, from, mirrorLimits.mirrorSampleBytes)
-  const sampled: Array<SampledBatch> = []
-  batchHeader.walkBatches(batches, (at) => {
-    if (isPlaceholder(batches, at)) return
-    const marker = batchHeader.isControl(batches, at) ? markerOf(batches, at) : undefined
-    sampled.push({
-      baseOffset: batchHeader.baseOffset(batches, at),
-      nextOffset: batchHeader.nextOffset(batches, at),
-      producerId: batchHeader.producerId(batches, at),
-      producerEpoch: batchHeader.producerEpoch(batches, at),
-      baseSequence: batchHeader.baseSequence(batches, at),
-      marker
-    })
-  })
-  return sampled
+  const stored = batchHeader.splitBatches(batches).filter((batch) => !isPlaceholder(batch, 0))
+  return stored.map((batch) => ({
+    baseOffset: batchHeader.baseOffset(batch, 0),
+    nextOffset: batchHeader.nextOffset(batch, 0),
+    producerId: batchHeader.producerId(batch, 0),
+    producerEpoch: batchHeader.producerEpoch(batch, 0),
+    baseSequence: batchHeader.baseSequence(batch, 0),
+    marker: batchHeader.isControl(batch, 0) ? markerOf(batch, 0) : undefined
+  }))
 })
 
 /**

@@ -14,6 +14,7 @@ import {
 import { isUnsupported } from "#core/client/leaders.ts"
 import { type OffsetWritesView } from "#core/log/features/offset-writes/offset-writes.ts"
 import { mirrorLimits } from "../limits.ts"
+import { type SourceRead } from "../offsets/sent-offsets.ts"
 import { type OpenMirror } from "../mirror-services.ts"
 import { isIncluded } from "../document/topic-patterns.ts"
 
@@ -23,16 +24,9 @@ export interface SourceGroup extends ListedGroup {
   readonly offsets: GroupOffsets
 }
 
-export interface SourceGroups {
+export interface SourceGroups extends SourceRead {
   /** False if the source does not support listing its groups. */
   readonly areListed: boolean
-  /**
-   * The sequence number of the last log entry that this agent had applied before it read the source
-   * (core/model/copied-offset.ts).
-   */
-  readonly readAtSeq: number
-  /** The database's time before the source was read. The offsets include all commits up to that time. */
-  readonly readAtMs: number
   /** The mirror's writes that were listed before the read. Another agent may undo and end one of them after it. */
   readonly writesBefore: OffsetWritesView
   /** The ids of all groups, including those that the document does not select. */

@@ -63,11 +63,8 @@ export const compareOldest = Effect.fnUntraced(function* (
   const { mirrorHistorySamples, mirrorSampleBytes: bytesMax, mirrorQueryMs } = mirrorLimits
   if (mirrorStartOf(state) >= endOffset) return "unknown"
   const place = { topic: sourceTopic, partition: state.partition }
-  const sourceStart = yield* toLocalOffset(
-    mirror,
-    state,
-    yield* offsetAt(mirror.source, place, "earliest", mirrorQueryMs)
-  )
+  const earliest = yield* offsetAt(mirror.source, place, "earliest", mirrorQueryMs)
+  const sourceStart = yield* toLocalOffset(mirror, state, earliest)
   // The source may have given its own timestamps to the records that were fed back.
   const promotion = lastPromotionOf(mirror.log.state, state.topic.topicId)
   const wasRolledBack = termStartOf(state) > 0 || (promotion?.term ?? 0) > 0

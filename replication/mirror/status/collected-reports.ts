@@ -7,7 +7,7 @@ import { requestReport } from "#core/peer/peer-report.ts"
 import { type AgentReport, decodeReport } from "#regions/agent-report.ts"
 import { regionLimits } from "#regions/limits.ts"
 import { mirrorLimits } from "../limits.ts"
-import { type GroupSync, type MirrorReport, mirrorReportsIn } from "./mirror-report.ts"
+import { type GroupSync, type MirrorReport, mirrorReportsIn, NOT_RUNNING } from "./mirror-report.ts"
 import { type MirrorServices } from "../mirror-services.ts"
 
 export interface CollectedReports {
@@ -60,12 +60,7 @@ export const collectFedGroups = (collector: Collector, mirror: string): Effect.E
 
 /** An agent that serves only pinned topics still forwards their writes, but the members have taken over its other work. */
 const forwardedPartOf = (report: NamedReport["report"]): NamedReport["report"] => ({
-  mirrors: mirrorReportsIn(report).map(({ mirror, forwarded }): MirrorReport => ({
-    mirror,
-    partitions: [],
-    bytesCopied: 0,
-    forwarded
-  }))
+  mirrors: mirrorReportsIn(report).map(({ mirror, forwarded }): MirrorReport => ({ mirror, ...NOT_RUNNING, forwarded }))
 })
 
 const ownReportOf = ({ reports, coordinator }: Collector): NamedReport["report"] => {

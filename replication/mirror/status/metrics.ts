@@ -10,6 +10,7 @@ import { sumOfLags } from "./partition-lag.ts"
 import { buildFeedStatus, type FedPartitionStatus } from "../reverse/feed-status.ts"
 import { STOP_KINDS } from "#core/log/features/feeds/feed-progress.ts"
 import { type Observation } from "#core/telemetry/metrics/metric-spec.ts"
+import { sumOf } from "#core/model/collections/sum-of.ts"
 
 type Observations = ReadonlyArray<Observation>
 
@@ -29,11 +30,8 @@ export const observeMirrors = Effect.gen(function* () {
     each((report) => {
       if (report.feed === undefined) return []
       const topics = buildFeedStatus(log.state, report.mirror, new Map([["", report]]))
-      return read(
-        topics.flatMap(({ topic, partitions }) =>
-          partitions.flatMap((one) => (one.agent === undefined ? [] : [{ topic, ...one }]))
-        )
-      )
+      const all = topics.flatMap(({ topic, partitions }) => partitions.map((one) => ({ topic, ...one })))
+      return read(all.filter(({ agent }) => agent !== undefined))
     })
   const readers = {
     meridian_mirror_lag_records: each(lagIn("records")),
@@ -50,7 +48,9 @@ export const observeMirrors = Effect.gen(function* () {
     meridian_mirror_groups: controlled(({ groups }) => groupStates(groups)),
     meridian_mirror_fed_groups: controlled(({ fedGroups = [] }) => groupStates(fedGroups)),
     meridian_mirror_group_sync_age_seconds: controlled((control) => syncAges(control, log.databaseMs())),
-    meridian_mirror_late_records: controlled(lateRecords),
+    meridian_mirror_late_records: controlled(({ lateWrites }) => [
+      { value: sumOf(lateWrites, (late) => late.records) }
+    ]),
     meridian_mirror_feed_lag_records: fed(byTopic((total, { lagRecords }) => total + lagRecords)),
     meridian_mirror_feed_lag_seconds: fed(byTopic((most, { lagSeconds = 0 }) => Math.max(most, lagSeconds))),
     meridian_mirror_feed_stopped_partitions: fed(stoppedFeeds),
@@ -108,10 +108,6 @@ const syncAges = ({ groups }: ControlReport, nowMs: number): Observations =>
     .toSorted((left, right) => right.value - left.value)
     .slice(0, mirrorLimits.mirrorSeriesMax)
 
-const lateRecords = ({ lateWrites }: ControlReport): Observations => [
-  { value: lateWrites.reduce((sum, { records }) => sum + records, 0) }
-]
-
 type FedPartitions = ReadonlyArray<FedPartitionStatus & { readonly topic: string }>
 
 const byTopic =
@@ -130,9 +126,7 @@ const stoppedFeeds = (partitions: FedPartitions): Observations =>
 
 const problemCount = ({ problem, partitions, control, feed, forwarded }: MirrorReport): Observations => {
   const failures = feed?.partitions.map(({ failure }) => failure) ?? []
-  const own = [...failures, problem, forwarded?.problem, ...partitions.map(({ trouble }) => trouble)].filter(
-    (why) => why !== undefined
-  )
+  const own = [...failures, problem, forwarded?.problem, ...partitions.map(({ trouble }) => trouble)]
   const failed = [...(control?.groups ?? []), ...(control?.fedGroups ?? [])].filter(({ state }) => state === "failed")
-  return [{ value: own.length + failed.length + (control?.troubles.length ?? 0) }]
+  return [{ value: own.filter((why) => why !== undefined).length + failed.length + (control?.troubles.length ?? 0) }]
 }

@@ -214,6 +214,8 @@ export const MirrorReport = Schema.Struct({
 })
 export type MirrorReport = typeof MirrorReport.Type
 
+export const NOT_RUNNING = { partitions: [], bytesCopied: 0 }
+
 const decodeMirrorReports = Schema.decodeUnknownOption(Schema.Array(MirrorReport))
 
 /** Returns the valid reports on mirrors in an agent's report. */

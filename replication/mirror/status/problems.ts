@@ -1,6 +1,6 @@
 /** Lists the problems of a mirror [pure]. An unknown lag or state is a problem too, and makes `status --check` fail. */
 import { durationText, isoSeconds, plural } from "#core/model/text/formatting.ts"
-import { foreignCountOf } from "#replication/mirror/reverse/stored-progress.ts"
+import { foreignCountOf } from "../reverse/stored-progress.ts"
 import { COPY_ADVICE, namesText } from "../mirrored-topic.ts"
 import { type LateWrite } from "./mirror-report.ts"
 import { type MirrorStatus, type TopicStatus } from "./mirror-status.ts"

@@ -118,12 +118,10 @@ export const releaseAcls = (
   log: CommitLog["Service"],
   mirror: string,
   precondition: Precondition
-): Effect.Effect<unknown, Failure> =>
-  change(
-    log,
-    precondition,
-    aclsOfMirror(log.state, mirror).map((key) => ({ key, before: mirror, after: "" }))
-  )
+): Effect.Effect<unknown, Failure> => {
+  const changes = aclsOfMirror(log.state, mirror).map((key) => ({ key, before: mirror, after: "" }))
+  return change(log, precondition, changes)
+}
 
 /**
  * Applies the changes with compare-and-set, so that an ACL that an operator creates concurrently does not become the
@@ -137,12 +135,9 @@ const change = Effect.fnUntraced(function* (
   for (const changes of chunksOf(all, logLimits.securityRowsPerCommand)) {
     const outcome = yield* submitWhile(log, precondition, { kind: "change-security", table: "acls", changes })
     if (outcome === undefined) return false
-    const { result } = outcome
-    if (result === "changed") continue
-    return yield* new MirrorError({
-      message:
-        result === "full" ? fullText(log.state, "acls") : "this cluster's ACLs were changed at the same time: try again"
-    })
+    if (outcome.result === "full") return yield* new MirrorError({ message: fullText(log.state, "acls") })
+    if (outcome.result !== "changed")
+      return yield* new MirrorError({ message: "this cluster's ACLs were changed at the same time: try again" })
   }
   return true
 })

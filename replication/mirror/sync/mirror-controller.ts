@@ -16,7 +16,6 @@ import { runUntilDefect } from "#core/runtime/background-task.ts"
 import { pageOffsetMaps } from "../offsets/translation.ts"
 import { observeAbandoned } from "../ownership/abandoned-copies.ts"
 import { watchEffects } from "../config-watch.ts"
-import { clearStaleNotes } from "../forward/stale-notes.ts"
 import { findLateWrites, isLoss, remainingLossesOf, type WatchedPartition } from "../carry-over/late-writes.ts"
 import { mirrorLimits } from "../limits.ts"
 import { syncAcls } from "./mirror-acls.ts"
@@ -34,7 +33,7 @@ import { mirrorConfigs, mirrorResource, topicsOfMirror } from "../mirrors-in-log
 import { changeConfigsWhile, isRunning } from "../precondition.ts"
 import { findAccessProblem } from "../source/source-access.ts"
 import { shortenNames } from "../ownership/local-topics.ts"
-import { GroupActivity, makeDifferenceObserver, observeWayBack } from "../plan/observations.ts"
+import { makeDifferenceObserver, makeGroupObserver, observeWayBack } from "../plan/observations.ts"
 import { promotedOf } from "../promotion/promoted-topics.ts"
 import { release } from "../promotion/promotion.ts"
 import { makeSchemaTask } from "../schemas/schema-task.ts"
@@ -45,6 +44,7 @@ import { NO_GROUPS, readSourceGroups } from "../source/source-groups.ts"
 import { confirmSource } from "../source/source-identity.ts"
 import { surveyTopics, syncTopics, takenNamesOf } from "./topic-sync.ts"
 import { checkFeedPermissions } from "../source/write-permission.ts"
+import { clearStaleNotes } from "../copy/missed-notes.ts"
 
 type Findings = Partial<
   Pick<ControlReport, "skipped" | "warnings" | "observed"> & { readonly problems: ReadonlyArray<string> }
@@ -60,7 +60,7 @@ interface Controller extends OpenMirror {
   fedGroups: ReadonlyArray<GroupSync>
   fedShareGroups: ReadonlyArray<GroupSync>
   readonly order: CommitOrder
-  readonly groupActivity: GroupActivity
+  readonly observeGroups: ReturnType<typeof makeGroupObserver>
   lateWrites: ReadonlyArray<WatchedPartition>
 }
 
@@ -74,10 +74,7 @@ interface Task {
 }
 
 /** The controller's `run` never ends, unless it hits a defect. It has no report while another agent is the controller. */
-export const makeController = (
-  mirror: OpenMirror,
-  order: CommitOrder
-): { readonly run: Effect.Effect<unknown>; readonly report: () => ControlReport | undefined } => {
+export const makeController = (mirror: OpenMirror, order: CommitOrder) => {
   const controller: Controller = {
     ...mirror,
     order,
@@ -85,7 +82,7 @@ export const makeController = (
     groups: [],
     fedGroups: [],
     fedShareGroups: [],
-    groupActivity: new GroupActivity(),
+    observeGroups: makeGroupObserver(mirror),
     lateWrites: []
   }
   const tasks = tasksOf(controller)
@@ -95,7 +92,7 @@ export const makeController = (
       () => Effect.forEach(tasks, (task) => repeat(controller, task), { concurrency: "unbounded" }),
       (stop) => Effect.sync(stop)
     ),
-    report: () => {
+    report: (): ControlReport | undefined => {
       if (!isMine(mirror)) return undefined
       const { findings, groups, lateWrites } = controller
       const fedGroups = [...controller.fedGroups, ...controller.fedShareGroups]
@@ -224,7 +221,7 @@ const followGroups: Task["round"] = Effect.fnUntraced(function* (controller) {
     skipped: source.areListed ? [] : [NO_GROUPS],
     warnings: [...groupWarningsOf(controller, topics, source), ...shares.warnings],
     observed: {
-      ...(yield* controller.groupActivity.observe(controller, source, outdated)),
+      ...(yield* controller.observeGroups(source, outdated)),
       ...(shares.readers.length > 0 && { shares: { atMs: source.readAtMs, readers: shares.readers } })
     }
   }

@@ -68,7 +68,8 @@ export const syncGroups = Effect.fnUntraced(function* (
   })
   let plans = groups.map(({ groupId }, index) => {
     const groupOffsets = translated[index]!.map((each) => {
-      return { ...each, copiedEnd: endOf(each), isStopped: recreated.has(each.topic) || hasDiverged(state, each) }
+      const copiedEnd = each.sharedEnd ?? each.topic.partitions[each.partition]?.highWatermark
+      return { ...each, copiedEnd, isStopped: recreated.has(each.topic) || hasDiverged(state, each) }
     })
     return planGroup(mirror, groupId, groupOffsets)
   })
@@ -107,16 +108,12 @@ export const groupWarningsOf = (
   source: SourceGroups
 ): ReadonlyArray<string> => {
   const [listed, topicIds] = [new Set(source.all), new Set(topics.map(({ topicId }) => topicId))]
-  const deleted = [...log.state.groups()]
+  const advice = "is no longer listed by the source, and keeps its last offsets here: delete it here if it is obsolete"
+  return [...log.state.groups()]
     .filter(({ groupId }) => source.areListed && isIncluded(document.groups, groupId) && !listed.has(groupId))
-    .filter(({ offsets }) =>
-      [...offsets].some((each) => topicIds.has(each.topicId) && copiedAtSeqOf(each) !== undefined)
-    )
-    .map(
-      ({ groupId }) =>
-        `group ${groupId} is no longer listed by the source, and keeps its last offsets here: delete it here if it is obsolete`
-    )
-  return deleted.slice(0, mirrorLimits.mirrorProblemsShown)
+    .filter(({ offsets }) => [...offsets].some((each) => topicIds.has(each.topicId) && !isOwnedHere(each)))
+    .map(({ groupId }) => `group ${groupId} ${advice}`)
+    .slice(0, mirrorLimits.mirrorProblemsShown)
 }
 
 /**
@@ -175,11 +172,8 @@ interface GroupPlan {
 
 type Committed = Pick<GroupOffset, "offset" | "metadata"> & { readonly expiresAtMs: number }
 
-const committedOf = (
-  { log }: MirrorServices,
-  groupId: string,
-  { topic, partition }: GroupOffset
-): Committed | undefined => log.state.group(groupId)?.offsets.get(topic.topicId, partition)
+const committedOf = ({ log }: MirrorServices, groupId: string, { topic, partition }: GroupOffset) =>
+  log.state.group(groupId)?.offsets.get(topic.topicId, partition)
 
 const translateGroup = Effect.fnUntraced(function* (
   services: MirrorServices,
@@ -210,9 +204,7 @@ const isDelayed = ({ isSent = false, offset }: GroupOffset, committed: Committed
   isSent && committed !== undefined && committed.offset !== offset
 
 const planGroup = (services: MirrorServices, groupId: string, groupOffsets: ReadonlyArray<SourceOffset>): GroupPlan => {
-  const due = groupOffsets.flatMap(
-    (groupOffset) => dueOf(groupOffset, committedOf(services, groupId, groupOffset)) ?? []
-  )
+  const due = groupOffsets.flatMap((each) => dueOf(each, committedOf(services, groupId, each)) ?? [])
   return { groupId, groupOffsets, due }
 }
 
@@ -240,10 +232,8 @@ const stateOf = (
   if (due !== undefined) return { state: "waiting", why: `${offsetText(due)} is not committed here yet` }
   const passed = groupOffsets.find((groupOffset) => groupOffset.offset < here(groupOffset))
   if (passed === undefined) return { state: "synced", syncedAtMs }
-  return {
-    state: "moved",
-    why: `it has committed offset ${here(passed)} here, beyond the source's ${offsetText(passed)}`
-  }
+  const why = `it has committed offset ${here(passed)} here, beyond the source's ${offsetText(passed)}`
+  return { state: "moved", why }
 }
 
 /**
@@ -257,9 +247,6 @@ const dueOf = (groupOffset: SourceOffset, committed: Committed | undefined): Gro
   const end = { ...groupOffset, offset: groupOffset.copiedEnd ?? 0, metadata: "" }
   return isCopied(end) && end.offset > (committed?.offset ?? 0) ? end : undefined
 }
-
-const endOf = ({ topic, partition, sharedEnd }: GroupOffset): number | undefined =>
-  sharedEnd ?? topic.partitions[partition]?.highWatermark
 
 const isCopied = (groupOffset: SourceOffset): boolean =>
   groupOffset.offset <= (groupOffset.copiedEnd ?? -1) && !groupOffset.isStopped
@@ -317,10 +304,8 @@ const commit = Effect.fnUntraced(function* (
     .submit(offsetCommitApi, request, client, () => {})
     .pipe(Effect.timeoutOption(mirrorLimits.mirrorQueryMs))
   if (response._tag === "None") return errorCodes.COORDINATOR_NOT_AVAILABLE
-  const refused = response.value.topics
-    .flatMap(({ partitions }) => partitions)
-    .find(({ errorCode }) => errorCode !== errorCodes.NONE)
-  return refused?.errorCode ?? errorCodes.NONE
+  const codes = response.value.topics.flatMap(({ partitions }) => partitions.map(({ errorCode }) => errorCode))
+  return codes.find((code) => code !== errorCodes.NONE) ?? errorCodes.NONE
 })
 
 /** This version refers to topics by id. After a restart, the name belongs to a topic that may not have the records yet. */

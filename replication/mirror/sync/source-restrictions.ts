@@ -48,56 +48,42 @@ export const unfollowedPinProblem = (
 }
 
 /** What one agent knows about the restrictions of the source topics that it copies. */
-export class RestrictionWatch {
-  readonly #mirror: OpenMirror
-  /** Only restricted topics have an entry. The keys here and in `#fetched` are names at the source. */
-  readonly #required = new Map<string, Configs>()
+export type RestrictionWatch = ReturnType<typeof makeRestrictionWatch>
+
+export const makeRestrictionWatch = ({ source, document }: OpenMirror) => {
+  /** Only restricted topics have an entry. The keys here and in `fetched` are names at the source. */
+  const known = new Map<string, Configs>()
   /** The topics that had records since their restrictions were last requested. */
-  readonly #fetched = new Set<string>()
-  readonly #lock = Semaphore.makeUnsafe(1)
-
-  constructor(mirror: OpenMirror) {
-    this.#mirror = mirror
-  }
-
-  /** Fails unless fetched records may be copied. After a break in reading, it reads the restrictions first. */
-  admit(topic: TopicState, isAfterBreak: boolean): Effect.Effect<void, Failure> {
-    const name = sourceNameOf(topic)
-    this.#fetched.add(name)
-    if (!isAfterBreak) return this.#check(name, topic)
-    // Waiting partitions share one request.
-    const refreshed = this.#lock.withPermit(
-      Effect.suspend(() => (this.#fetched.has(name) ? this.#read() : Effect.void))
-    )
-    return Effect.flatMap(refreshed, () => this.#check(name, topic))
-  }
-
-  get refresh(): Effect.Effect<void, Failure> {
-    return this.#lock.withPermit(Effect.suspend(() => this.#read()))
-  }
-
-  #check(name: string, { configs }: TopicState): Effect.Effect<void, Failure> {
-    const required = this.#required.get(name)
+  const fetched = new Set<string>()
+  const lock = Semaphore.makeUnsafe(1)
+  /** A topic that the source does not describe keeps its known restrictions, and the controller reports it. */
+  const read = Effect.gen(function* () {
+    const names = [...fetched]
+    fetched.clear()
+    const putBack = () => Effect.sync(() => names.forEach((name) => fetched.add(name)))
+    const described = yield* Effect.onError(readSourceConfigs(source, names, RESTRICTION_CONFIGS), putBack)
+    for (const [name, configs] of described ?? []) {
+      if ("_tag" in configs) continue
+      const required = requiredRestrictions(document, configs)
+      if (required.size === 0) known.delete(name)
+      else known.set(name, required)
+    }
+  })
+  const check = (name: string, { configs }: TopicState): Effect.Effect<void, Failure> => {
+    const required = known.get(name)
     const missing = required && missingRestrictions(required, configs)
     if (missing === undefined || missing.size === 0) return Effect.void
     const message = `copying waits until the mirror topic has the source's ${restrictionsText(missing)}`
     return Effect.fail(new MirrorError({ message }))
   }
-
-  /** A topic that the source does not describe keeps its known restrictions, and the controller reports it. */
-  #read(): Effect.Effect<void, Failure> {
-    const names = [...this.#fetched]
-    this.#fetched.clear()
-    return readSourceConfigs(this.#mirror.source, names, RESTRICTION_CONFIGS).pipe(
-      Effect.onError(() => Effect.sync(() => names.forEach((name) => this.#fetched.add(name)))),
-      Effect.map((described) => {
-        for (const [name, configs] of described ?? []) {
-          if ("_tag" in configs) continue
-          const required = requiredRestrictions(this.#mirror.document, configs)
-          if (required.size === 0) this.#required.delete(name)
-          else this.#required.set(name, required)
-        }
-      })
-    )
+  /** Fails unless fetched records may be copied. After a break in reading, it reads the restrictions first. */
+  const admit = (topic: TopicState, isAfterBreak: boolean): Effect.Effect<void, Failure> => {
+    const name = sourceNameOf(topic)
+    fetched.add(name)
+    if (!isAfterBreak) return check(name, topic)
+    // Waiting partitions share one request.
+    const refreshed = lock.withPermit(Effect.suspend(() => (fetched.has(name) ? read : Effect.void)))
+    return Effect.flatMap(refreshed, () => check(name, topic))
   }
+  return { admit, refresh: lock.withPermit(read) }
 }

@@ -59,10 +59,8 @@ export const planTopic = (mirror: string, facts: TopicFacts): TopicPlan => {
 
 const OTHER_NAME = "add it to topics.rename or topics.exclude"
 
-const conflictOf = (
-  mirror: string,
-  { source, name, topic, reservedFor, pinProblem }: TopicFacts
-): string | undefined => {
+const conflictOf = (mirror: string, facts: TopicFacts): string | undefined => {
+  const { source, name, topic, reservedFor, pinProblem } = facts
   const problem = isInternalTopic(name) ? `${name} is an internal topic of this cluster` : topicNameProblem(name)
   if (problem !== undefined) return `${problem}: ${OTHER_NAME}`
   if (source.partitions > limits.partitionsPerTopicMax) {
@@ -106,12 +104,8 @@ export const followedSettings = (
   const placement = (existing ?? withDefaultPlacement(new Map(), defaults)).get(PLACEMENT_CONFIG)
   const settings = new Map(pinnedSettings(mirror))
   // The document does not know of this pin, and a pinned topic cannot be inline.
-  if (
-    restrictions.has(PLACEMENT_CONFIG) &&
-    !settings.has(PLACEMENT_CONFIG) &&
-    isInlineValue(settings.get(INLINE_CONFIG))
-  )
-    settings.delete(INLINE_CONFIG)
+  const inheritsPin = restrictions.has(PLACEMENT_CONFIG) && !settings.has(PLACEMENT_CONFIG)
+  if (inheritsPin && isInlineValue(settings.get(INLINE_CONFIG))) settings.delete(INLINE_CONFIG)
   for (const [name, value] of restrictions) if (!settings.has(name)) settings.set(name, value)
   if (placement !== undefined && !settings.has(PLACEMENT_CONFIG)) settings.set(PLACEMENT_CONFIG, placement)
   const carried = carriedTopicConfigs(configs, defaults)

@@ -35,9 +35,8 @@ import { requiredRestrictions, RESTRICTION_CONFIGS, unfollowedPinProblem } from 
 import { followedSettings, planTopic, sameNameText, type TopicFacts, type TopicPlan } from "./topic-plan.ts"
 import { divergedOf, divergedText, goneText, isSealed, placesOf, sourceNameOf } from "../mirrored-topic.ts"
 import { mirrorTopicsBySource } from "../mirrors-in-log.ts"
-import { awaitedPinProblem } from "../ownership/awaited-pins.ts"
+import { awaitedPinProblem, makePlacementLookup, pinConflictProblem } from "../ownership/awaited-pins.ts"
 import { reservedNamesProblem } from "../ownership/retired-names.ts"
-import { makePlacementLookup, pinConflictProblem } from "../ownership/inherited-placement.ts"
 import { claimsOn } from "../ownership/name-claims.ts"
 import { allOf, isMirrorTopic, isRunning, storeConfigsWhile } from "../precondition.ts"
 import { isNotPromoted, promotedOf } from "../promotion/promoted-topics.ts"
@@ -257,9 +256,8 @@ const applyPlan = Effect.fnUntraced(function* (
   yield* replaceSettings(mirror, topic, { settings, placement: planned.placement })
   // An old source has no topic ids until it is upgraded.
   if (source.topicId !== UUID_ZERO) yield* updateLinks(mirror.log, [topic], () => ({ sourceTopicId: source.topicId }))
-  const { partitions } = source
+  const [{ partitions }, { topicId }] = [source, topic]
   if (partitions <= topic.partitions.length) return
-  const { topicId } = topic
   const command = { kind: "create-partitions", topicId, partitions, mayBeDone: true } as const
   yield* failIfFull(yield* submitWhile(mirror.log, isMirrorTopic(topicId), command))
 })

@@ -21,6 +21,7 @@ import { WriteTimes } from "#core/produce/write-times.ts"
 import { monotonicMsOf } from "#core/runtime/monotonic.ts"
 import { type ProduceLoad } from "#core/telemetry/produce-load.ts"
 import { libraryOf } from "#core/agent/producer-settings.ts"
+import { type ArgumentsOf } from "#core/server/cluster-commands.ts"
 import { pinnedSettings } from "../document/mirror-document.ts"
 import { type SourcePreview } from "../document/preview.ts"
 import { isSelected } from "../document/topic-patterns.ts"
@@ -35,11 +36,7 @@ import { buildForecast, type Evidence } from "./build-forecast.ts"
 import { type ThroughputForecast } from "./forecast-document.ts"
 import { type Sample, sampleSource } from "./source-sample.ts"
 
-/** A mirror, and the patterns that select its topics. */
-interface Selection {
-  readonly name: string
-  readonly topics: ReadonlyArray<string>
-}
+type Selection = ArgumentsOf<MirrorCommand, "observations">
 
 export interface Forecaster {
   /** Returns this agent's part of the evidence. */
@@ -86,7 +83,7 @@ const observe = (parts: Parts, selection: Selection): AgentObservations => {
     const shown = all.slice(0, mirrorLimits.mirrorForecastProducersMax)
     return { shown, isComplete: shown.length === all.length }
   }
-  const open = clients.connections.flatMap((each) => forwardedConnectionOf(each, agent.writePaths))
+  const open = clients.connections.flatMap((each) => forwardedConnectionOf(parts, each) ?? [])
   const closed = clients.connections.filter(
     ({ isOpen, producer }) => !isOpen && producer && isOfSelection(producer.load)
   )
@@ -104,19 +101,15 @@ const observe = (parts: Parts, selection: Selection): AgentObservations => {
   }
 }
 
-const forwardedConnectionOf = (
-  connection: ClientConnection,
-  settings: { readonly producerBrokerIds: number }
-): ReadonlyArray<ForwardedConnection> => {
+const forwardedConnectionOf = ({ agent }: Parts, connection: ClientConnection): ForwardedConnection | undefined => {
   const { clientId, principal, host, region, client, isOpen, producer } = connection
-  if (!isOpen || producer === undefined) return []
-  const forwarded = {
+  if (!isOpen || producer === undefined) return undefined
+  return {
     client: { clientId, principal, host, region, ...libraryOf(connection), version: client.version },
     producer,
     sendsOneBatchPerRequest: client.traits.has("sendsOneBatchPerRequest"),
-    brokerIds: brokerIdsFor(client, settings)
+    brokerIds: brokerIdsFor(client, agent.writePaths)
   }
-  return [forwarded]
 }
 
 const collectEvidence = Effect.fnUntraced(function* (parts: Parts, selection: Selection): Effect.fn.Return<Evidence> {
@@ -127,14 +120,12 @@ const collectEvidence = Effect.fnUntraced(function* (parts: Parts, selection: Se
     { command: MirrorCommand, action: "observations", args },
     observe(parts, selection)
   )
-  const watched = Map.groupBy(
-    responses.flatMap(({ result }) => result.watched),
-    ([topic]) => topic
+  const watched = new Map<string, number>()
+  for (const [topic, count] of responses.flatMap(({ result }) => result.watched))
+    watched.set(topic, (watched.get(topic) ?? 0) + count)
+  const unwatched = selectedTopicsOf(parts, selection).flatMap(({ name, partitions }) =>
+    (watched.get(name) ?? 0) < partitions.length ? name : []
   )
-  const unwatched = selectedTopicsOf(parts, selection).flatMap(({ name, partitions }) => {
-    const count = (watched.get(name) ?? []).reduce((sum, [, each]) => sum + each, 0)
-    return count < partitions.length ? name : []
-  })
   const behind = `the mirror has not kept up with ${namesText(unwatched)} in the last minute, so it cannot measure the producers at the source`
   const closedCount = responses.reduce((sum, { result }) => sum + result.closedConnections, 0)
   const closed = `the forecast omits the writes of ${plural(closedCount, "connection")} that closed in the last minute`

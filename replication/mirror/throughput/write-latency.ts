@@ -24,7 +24,7 @@ export interface WritePaths {
   readonly forecastInline: (load: BlockedLoad) => InlineForecast
 }
 
-export interface Writer {
+interface Writer {
   /** Undefined if it is unknown where the producer will run. */
   readonly region: string | undefined
   readonly topics: ReadonlyArray<Configs>

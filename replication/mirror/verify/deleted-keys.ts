@@ -74,11 +74,10 @@ export const findDeletedKeys = Effect.fnUntraced(function* <E>(
   return { count: orphans.size, firstOffset: lowestOf([...orphans.values()]) }
 })
 
-const lowestOf = (offsets: ReadonlyArray<number | undefined>): number | undefined =>
-  offsets.reduce(
-    (lowest, offset) => (lowest === undefined || (offset ?? Infinity) < lowest ? offset : lowest),
-    undefined
-  )
+const lowestOf = (offsets: ReadonlyArray<number | undefined>): number | undefined => {
+  const lowest = offsets.reduce<number>((least, offset = Infinity) => Math.min(least, offset), Infinity)
+  return lowest === Infinity ? undefined : lowest
+}
 
 /** Reads the next range, starting at `fromOffset`. Beyond the end of the mirror partition, it reads only the source. */
 export const readKeys = Effect.fnUntraced(function* (

@@ -13,12 +13,13 @@ import { loadRunAt as loadStoredRunAt } from "#core/fetch/run-lookup.ts"
 import { copyChunks } from "#core/model/memory/copy-bytes.ts"
 import { foreignReadProblem } from "#core/model/topic-placement.ts"
 import { UUID_ZERO } from "#core/model/uuid.ts"
-import { type PartitionState } from "#core/log/state/log-state.ts"
+import { type PartitionState, type TopicState } from "#core/log/state/log-state.ts"
 import { shiftOf, termStartOf } from "#core/log/features/ownership/topic-ownership.ts"
 import { monotonicMs } from "#core/runtime/monotonic.ts"
 import { type AbortSearch, abortSearchOf, findAborted } from "#core/fetch/aborted-transactions.ts"
 import { feedProgressOf } from "#core/log/features/feeds/feed-progress.ts"
 import { tryInSlices } from "#core/runtime/slices.ts"
+import { sumOf } from "#core/model/collections/sum-of.ts"
 import { type Comparison, compareBatches, type OffsetRange } from "./compare-batches.ts"
 import { separateStaleWrites } from "../forward/stale-writes.ts"
 import { mirrorLimits } from "../limits.ts"
@@ -26,13 +27,14 @@ import { type Failure, MirrorError } from "../mirror-error.ts"
 import { type OpenMirror } from "../mirror-services.ts"
 import { hasNewId, sourcePlaceOf, startOffsetsOf } from "../mirrored-topic.ts"
 import { missedOf } from "../mirrors-in-log.ts"
-import { type MissedRange } from "../copy/missed-offsets.ts"
 import { toLocalOffset } from "../offsets/translation.ts"
 import { recordedIdOf, sourceTopicOf, syncedPlaceOf } from "../offsets/two-way-topics.ts"
 import { compareTranslated, type IsCommitted, readTranslated, type SourceRead } from "../ownership/translated-ranges.ts"
 import { foreignCountOf, uncarriedOf } from "../reverse/stored-progress.ts"
 import { shiftBatches } from "../copy/shifted-source.ts"
 import { fetchAt } from "../source/source-cluster.ts"
+
+type BoundedRange = OffsetRange & { readonly bytesMax: number }
 
 export interface Verified extends Comparison {
   /**
@@ -45,7 +47,7 @@ export interface Verified extends Comparison {
 export interface VerifiedPartition extends Verified {
   /** The number of offsets that the source has beyond the end of the mirror partition. */
   readonly uncopied?: number
-  /** The number of records that only the source has, because they are stale writes (forward/stale-notes.ts). */
+  /** The number of records that only the source has, because they are stale writes (copy/missed-notes.ts). */
   readonly staleRecords?: number
   /** The number of late offsets that the reverse feed has found at the source, and that are not carried over yet. */
   readonly lateOffsets?: number
@@ -70,13 +72,15 @@ export const verifyPartition = Effect.fnUntraced(function* (
   const endOffset = Math.min(range.endOffset, fed?.offset ?? state.highWatermark)
   const nothing = { ...NOTHING_COMPARED, nextOffset: endOffset, endOffset }
   const sourceEnd = yield* readSourceOffset(mirror, state, "latest")
-  if (isOtherTopic(mirror, state)) return { ...nothing, differsAt: mirrorStartOf(state) }
+  if (isOtherTopic(mirror, state.topic)) return { ...nothing, differsAt: mirrorStartOf(state) }
   if (sourceEnd < endOffset) return { ...nothing, differsAt: sourceEnd }
   const uncopied = Math.max(0, sourceEnd - Math.max(state.highWatermark, mirrorStartOf(state)))
   const sourceStart = yield* readSourceOffset(mirror, state, "earliest")
   const deletedAtSource = Math.max(0, Math.min(sourceStart, translatedEndOf(mirror, state)) - mirrorStartOf(state))
-  const stale = staleRangesOf(mirror, state)
-  const staleRecords = stale.reduce((sum, { fromOffset, nextOffset }) => sum + nextOffset - fromOffset, 0)
+  const stale = missedOf(mirror.log.state, mirror.document.name).ranges.filter(
+    (each) => each.kind === "stale" && each.topicId === state.topic.topicId && each.partition === state.partition
+  )
+  const staleRecords = sumOf(stale, ({ fromOffset, nextOffset }) => nextOffset - fromOffset)
   const { carriedOffset } = mirror.log.state.offsetMaps.get(state.topic.topicId, state.partition)
   const lateOffsets = foreignCountOf(uncarriedOf(fed?.foreign ?? [], carriedOffset))
   const unfed = fed?.stop === undefined ? 0 : state.highWatermark - fed.offset
@@ -91,18 +95,10 @@ export const verifyPartition = Effect.fnUntraced(function* (
   return { ...compared, ...uncompared, ...(fed && { goneAtSource: 0 }) }
 })
 
-const isOtherTopic = ({ log, source }: OpenMirror, { topic }: PartitionState): boolean => {
+const isOtherTopic = ({ log, source }: OpenMirror, topic: TopicState): boolean => {
   const topicId = source.view()?.topics.get(sourceTopicOf(log.state, topic))?.topicId ?? UUID_ZERO
   return hasNewId(recordedIdOf(log.state, topic), topicId)
 }
-
-const staleRangesOf = (
-  { log, document }: OpenMirror,
-  { topic, partition }: PartitionState
-): ReadonlyArray<MissedRange> =>
-  missedOf(log.state, document.name).ranges.filter(
-    (each) => each.kind === "stale" && each.topicId === topic.topicId && each.partition === partition
-  )
 
 export const mirrorStartOf = ({ topic, partition, logStartOffset }: PartitionState): number =>
   Math.max(logStartOffset, startOffsetsOf(topic)[partition] ?? 0)
@@ -144,7 +140,7 @@ export const readSourcePartition = Effect.fnUntraced(function* (
 export const compareRange = Effect.fnUntraced(function* (
   mirror: OpenMirror,
   state: PartitionState,
-  { offset, endOffset, bytesMax }: OffsetRange & { readonly bytesMax: number },
+  { offset, endOffset, bytesMax }: BoundedRange,
   mayBeStale?: (offset: number) => boolean
 ): Effect.fn.Return<Verified, Failure> {
   const search = offset < translatedEndOf(mirror, state) ? abortSearchOf(state, offset) : undefined
@@ -180,7 +176,7 @@ export const loadCommitted = Effect.fnUntraced(function* (
 export const readMirrorPartition = Effect.fnUntraced(function* (
   mirror: Pick<OpenMirror, "log" | "pages" | "runs" | "directory">,
   state: PartitionState,
-  { offset, endOffset, bytesMax }: OffsetRange & { readonly bytesMax: number }
+  { offset, endOffset, bytesMax }: BoundedRange
 ) {
   const problem = foreignReadProblem(state.topic, mirror.directory.self.region)
   if (problem !== undefined) return yield* new MirrorError({ message: problem })
