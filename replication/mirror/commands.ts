@@ -214,8 +214,8 @@ const setPaused = Effect.fnUntraced(function* (mirror: FoundMirror, isPaused: bo
   return summaryOf(mirror, { document, isPaused })
 })
 
-const requireSettings = ({ access }: Cluster, document: MirrorDocument) => {
-  const unset = settingProblemsOf(document, access)
+const requireSettings = ({ settings }: Cluster, document: MirrorDocument) => {
+  const unset = settingProblemsOf(document, settings)
   return unset.length === 0 ? Effect.void : Effect.fail(invalid(unset.join("\n")))
 }
 

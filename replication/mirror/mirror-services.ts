@@ -31,7 +31,6 @@ export interface MirrorServices {
   readonly clock: Clock.Clock
   readonly checkPlacement: PlacementCheck
   readonly settings: Settings
-  readonly access: Pick<Settings, "aclMode" | "hasAclMode" | "allowsWithoutAcl" | "mirrorOpenAccess" | "mirrorSecrets">
 }
 
 /** A mirror together with a Kafka client for its source. */

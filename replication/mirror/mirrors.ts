@@ -90,8 +90,7 @@ const make = Effect.fnUntraced(function* (settings: Settings, checkPlacement: Pl
     entropy: yield* Entropy,
     clock: yield* Clock.Clock,
     checkPlacement,
-    settings,
-    access: settings
+    settings
   }
   const connector = yield* Connector
   const forwarding = yield* Forwarding

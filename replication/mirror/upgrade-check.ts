@@ -61,7 +61,7 @@ const findProblems = Effect.fnUntraced(function* (
   if (unset.length > 0) return unset
   const login = yield* resolveCredentials(document, { allowed: settings.mirrorSecrets, resolve: yield* SourceSecurity })
   const source = yield* openSource(document, login, brokersOfSource(state, document.name), "upgrade")
-  const exposure = yield* findAccessProblem({ document, source, access: settings })
+  const exposure = yield* findAccessProblem({ document, source, settings })
   const topics = mirrorTopicsBySource(state, document.name)
   const described = yield* readSourceConfigs(source, [...topics.keys()], RESTRICTION_CONFIGS)
   const pins = Array.from(described ?? [], ([name, configs]) => {

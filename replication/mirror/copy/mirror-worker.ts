@@ -19,6 +19,7 @@ import { pinnedRegionOf } from "#core/model/topic-placement.ts"
 import { monotonicMsOf } from "#core/runtime/monotonic.ts"
 import { type LogEffect } from "#core/log/format/effect.ts"
 import { runUntilDefect } from "#core/runtime/background-task.ts"
+import { type PartitionState } from "#core/log/state/log-state.ts"
 import { makeByteLimit } from "./byte-limit.ts"
 import { makeChangeTask } from "../config-watch.ts"
 import { mirrorLimits } from "../limits.ts"
@@ -179,14 +180,13 @@ const assign = (worker: Worker): void => {
   ].join()
   if (assignedBy === worker.assignedBy) return
   worker.assignedBy = assignedBy
-  const startOffsets = new Map(
-    topics.flatMap((topic) => {
-      const [starts, agents] = [startOffsetsOf(topic), copiersOf(topic, members)]
-      return topic.partitions
-        .filter(({ partition }) => isOwner(directory.self, agents, topic.topicId, partition))
-        .map((state) => [state, starts[state.partition] ?? 0] as const)
-    })
-  )
+  const startOffsets = new Map<PartitionState, number>()
+  for (const topic of topics) {
+    const [starts, agents] = [startOffsetsOf(topic), copiersOf(topic, members)]
+    for (const state of topic.partitions)
+      if (isOwner(directory.self, agents, topic.topicId, state.partition))
+        startOffsets.set(state, starts[state.partition] ?? 0)
+  }
   for (const [key, follower] of followers) {
     if (isCurrent(follower) && startOffsets.delete(follower.state)) continue
     stopReading(worker, follower)

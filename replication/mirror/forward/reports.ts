@@ -92,14 +92,12 @@ export const findBlockedTopics = (
 ): ReadonlyArray<BlockedForwarding> => {
   if (forward !== true) return []
   const all = [...reports.values()]
-  const byPlace = Map.groupBy(
-    all.flatMap(({ partitions }) => partitions),
-    placeText
-  )
+  const copied = all.flatMap(({ partitions }) => partitions)
+  const byPlace = Map.groupBy(copied, placeText)
   // A problem alone proves nothing, because an agent that cannot read new secrets continues with its old ones.
   const isCutOff =
     all.some(({ problem }) => problem !== undefined) &&
-    all.every(({ partitions }) => partitions.every(({ lastContactAtMs }) => lastContactAtMs === undefined))
+    copied.every(({ lastContactAtMs }) => lastContactAtMs === undefined)
   const hasStoppedAgent = all.some(({ isStopped }) => isStopped === true)
   const isBlocked = ({ topic, partition }: PartitionState): boolean => {
     if (isPaused || divergedOf(topic).includes(partition)) return true

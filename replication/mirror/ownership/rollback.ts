@@ -41,7 +41,7 @@ import { withSourceOffsets } from "../source/source-cluster.ts"
 
 type Lines = ReadonlyArray<string>
 
-export interface RollbackOptions {
+interface RollbackOptions {
   /** Topic patterns. An empty list selects all promoted topics of the mirror. */
   readonly topics: ReadonlyArray<string>
   readonly isDryRun: boolean

@@ -50,10 +50,8 @@ export const takeSnapshot = Effect.fnUntraced(function* (
   ends: ReadonlyArray<PartitionOffset>,
   { groups }: SourceGroups
 ): Effect.fn.Return<Snapshot, ClusterError> {
-  const written = Map.groupBy(
-    ends.filter(({ offset }) => offset > 0),
-    ({ topic }) => topic
-  )
+  const nonEmpty = ends.filter(({ offset }) => offset > 0)
+  const written = Map.groupBy(nonEmpty, ({ topic }) => topic)
   return {
     topics: [...written.keys()].toSorted().map((topic) => [topic, sumOfOffsets(written.get(topic)!)]),
     groups: groups.flatMap(({ groupId, offsets }) =>

@@ -34,11 +34,8 @@ export const buildFeedStatus = (
   mirror: string,
   reports: ReadonlyMap<string, Pick<MirrorReport, "feed">>
 ): ReadonlyArray<FedTopicStatus> => {
-  const reported = new Map(
-    [...reports].flatMap(
-      ([agent, { feed }]) => feed?.partitions.map((each) => [placeText(each), { ...each, agent }]) ?? []
-    )
-  )
+  const all = [...reports].flatMap(([agent, { feed }]) => feed?.partitions.map((each) => ({ ...each, agent })) ?? [])
+  const reported = new Map(all.map((each) => [placeText(each), each]))
   return fedBackTopicsOf(state, mirror)
     .map(({ topic, promotion }) => ({
       topic: topic.name,

@@ -13,10 +13,8 @@ export const submitFeedUpdates = (
   updates: ReadonlyArray<FeedUpdate>
 ): Effect.Effect<ReadonlyArray<boolean>, Failure> => {
   const commands = sizedGroupsOf(updates, updateBytesMax, { size: feedLimits.commandBytes })
-  return Effect.map(
-    Effect.forEach(commands, (some) => log.submit({ kind: "advance-feed", updates: some })),
-    (results) => results.flatMap(({ areStored }) => areStored)
-  )
+  const submitted = Effect.forEach(commands, (some) => log.submit({ kind: "advance-feed", updates: some }))
+  return Effect.map(submitted, (results) => results.flatMap(({ areStored }) => areStored))
 }
 
 type Ranges = ReadonlyArray<ForeignRange>

@@ -17,11 +17,11 @@ import { SIDES } from "./schemas-section.ts"
 const SCHEMAS_FORMAT = { level: 7 }
 
 /** The registries are not contacted, because one that is down must not delay the copy of the records. */
-export const schemasProblem = ({ log, access }: MirrorServices, { schemas }: MirrorDocument): string | undefined => {
+export const schemasProblem = ({ log, settings }: MirrorServices, { schemas }: MirrorDocument): string | undefined => {
   if (schemas === undefined) return undefined
   if (!hasFeature(log.state, SCHEMAS_FORMAT)) return missingFeatureText(SCHEMAS_FORMAT, "`schemas`")
   const problems = SIDES.flatMap(
-    (side) => forbiddenRegistry(schemas[side], access.mirrorSecrets)?.replace(/^/, `schemas.${side}.`) ?? []
+    (side) => forbiddenRegistry(schemas[side], settings.mirrorSecrets)?.replace(/^/, `schemas.${side}.`) ?? []
   )
   return problems.join("\n") || undefined
 }

@@ -49,7 +49,8 @@ export const makeRegistry = (client: RegistryClient): Registry => {
   const { url, query, change } = client
   const urlOf = (kind: string, subject?: string): string =>
     subject === undefined ? `${url}/${kind}` : `${url}/${kind}/${encodeURIComponent(subject)}`
-  const versionUrlOf = ({ subject, version }: Place): string => `${urlOf("subjects", subject)}/versions/${version}`
+  const versionsUrlOf = (subject: string): string => `${urlOf("subjects", subject)}/versions`
+  const versionUrlOf = ({ subject, version }: Place): string => `${versionsUrlOf(subject)}/${version}`
   const [listNames, listNumbers] = [makeLister(client, Subject), makeLister(client, Schema.Natural)]
   const required = <A>(found: A | undefined): Call<A> =>
     found === undefined
@@ -69,10 +70,7 @@ export const makeRegistry = (client: RegistryClient): Registry => {
   return {
     listSubjects: Effect.flatMap(listNames(`${url}/subjects?deleted=true`), required),
     listVersions: (subject, kind) =>
-      Effect.map(
-        listNumbers(`${urlOf("subjects", subject)}/versions?deleted=${kind === "all"}`),
-        (all) => new Set(all)
-      ),
+      Effect.map(listNumbers(`${versionsUrlOf(subject)}?deleted=${kind === "all"}`), (all) => new Set(all)),
     readVersion,
     isLive: (place) => Effect.map(query(Identified, versionUrlOf(place)), (found) => found !== undefined),
     findUses: (id) =>
@@ -99,7 +97,7 @@ export const makeRegistry = (client: RegistryClient): Registry => {
         yield* change("PUT", `${modeUrl}?force=true`, { mode: "IMPORT" })
         // An import replaces an existing version. The mode keeps producers from adding one after this check.
         if ((yield* readVersion({ subject, version: stored.version })) !== undefined) return
-        yield* change("POST", `${urlOf("subjects", subject)}/versions`, stored)
+        yield* change("POST", versionsUrlOf(subject), stored)
       })
       yield* Effect.onError(register, () =>
         Effect.ignore(Effect.timeout(remove(modeUrl), schemaLimits.schemaRequestMs))

@@ -60,11 +60,11 @@ export const schemaStatusOf = (state: LogState, mirror: StoredMirror, control?: 
 }
 
 export const makeSchemaTask = (mirror: Mirror, section: SchemasSection) => {
-  const { log, document, access } = mirror
+  const { log, document, settings } = mirror
   const { schemaPauseFactor, schemaPauseMsMin, schemaPauseMsMax, schemaPassMsMax } = schemaLimits
   const note = noteResource(document.name)
   const open = (side: Side) =>
-    Effect.map(openClient(side, section[side], access.mirrorSecrets), (client) =>
+    Effect.map(openClient(side, section[side], settings.mirrorSecrets), (client) =>
       adaptToApicurio(makeRegistry(client), client)
     )
   const copy = Effect.gen(function* () {

@@ -11,28 +11,26 @@ import { type Cluster, type ClusterError } from "#core/client/cluster.ts"
 import { isUnsupported } from "#core/client/leaders.ts"
 import { MIRROR_SETTINGS } from "#core/config/background-settings.ts"
 import { listItems } from "#core/config/config-definition.ts"
+import { type Settings } from "#core/config/settings.ts"
 import { type MirrorDocument } from "../document/mirror-document.ts"
 import { mirrorLimits } from "../limits.ts"
 import { type OpenMirror } from "../mirror-services.ts"
 import { forbiddenSecret } from "./allowed-secrets.ts"
 
-type Access = OpenMirror["access"]
-
 /** Returns why the mirror must not run. It queries the source only if the result depends on it. */
-export const findAccessProblem = ({
-  document,
-  source,
-  access
-}: Pick<OpenMirror, "document" | "source" | "access">): Effect.Effect<string | undefined, ClusterError> => {
-  const problem = exposureOf(document, access)
+export const findAccessProblem = (
+  mirror: Pick<OpenMirror, "document" | "source" | "settings">
+): Effect.Effect<string | undefined, ClusterError> => {
+  const { document, source, settings } = mirror
+  const problem = exposureOf(document, settings)
   if (problem === undefined || authenticates(document)) return Effect.succeed(problem)
   return Effect.map(hasAuthorizer(source), (isProtected) => (isProtected ? problem : undefined))
 }
 
 /** Lists all settings that the document's credentials need at once, because each change of them restarts the agents. */
-export const settingProblemsOf = (document: MirrorDocument, access: Access): ReadonlyArray<string> => {
-  const forbidden = forbiddenSecret(document.source, access.mirrorSecrets)
-  const exposure = authenticates(document) ? exposureOf(document, access) : undefined
+export const settingProblemsOf = (document: MirrorDocument, settings: Settings): ReadonlyArray<string> => {
+  const forbidden = forbiddenSecret(document.source, settings.mirrorSecrets)
+  const exposure = authenticates(document) ? exposureOf(document, settings) : undefined
   return [forbidden && `source.security.${forbidden}`, exposure].filter((each) => each !== undefined)
 }
 
@@ -40,15 +38,15 @@ const authenticates = ({ source: { security } }: MirrorDocument): boolean =>
   (security?.mechanism ?? security?.certificate) !== undefined
 
 /** Returns the problem that the mirror has if its source is protected. */
-const exposureOf = (document: MirrorDocument, access: Access): string | undefined => {
-  if (access.aclMode === "enforce" && !access.allowsWithoutAcl) return undefined
+const exposureOf = (document: MirrorDocument, settings: Settings): string | undefined => {
+  if (settings.aclMode === "enforce" && !settings.allowsWithoutAcl) return undefined
   const { name, forward, reverse } = document
   const writes = forward === true || reverse === true
   const entry = `${name}:${writes ? "write" : "read"}`
-  if (listItems(access.mirrorOpenAccess).some((each) => each === entry || each === `${name}:write`)) return undefined
+  if (listItems(settings.mirrorOpenAccess).some((each) => each === entry || each === `${name}:write`)) return undefined
   const protection = authenticates(document) ? "requires authentication" : "has an authorizer"
   const harm = `every client of this cluster could read its topics${writes ? " and write to the source" : ""}`
-  const enforce = access.aclMode === "enforce" ? "turn off allow.everyone.if.no.acl.found" : "set acl.mode to enforce"
+  const enforce = settings.aclMode === "enforce" ? "turn off allow.everyone.if.no.acl.found" : "set acl.mode to enforce"
   const accept = `add ${entry} to the agents' setting ${MIRROR_SETTINGS.mirrorOpenAccess.name}`
   return `the source ${protection}, but ${harm}: ${enforce}, or accept that and ${accept}`
 }

@@ -64,13 +64,11 @@ const DENIALS = new Set<number>([errorCodes.TOPIC_AUTHORIZATION_FAILED, errorCod
 
 /** Returns the error code of each denied topic. */
 const findDenials = Effect.fnUntraced(function* (source: Cluster, topics: ReadonlyArray<string>) {
-  const chunks = yield* Effect.forEach(chunksOf(topics, mirrorLimits.mirrorTopicsPerRequest), (some) =>
-    probe(source, some)
-  )
-  const codes = chunks
-    .flat()
-    .flatMap(({ name, partitionResponses }) => partitionResponses.map(({ errorCode }) => [name, errorCode] as const))
-  return new Map(codes.filter(([, errorCode]) => DENIALS.has(errorCode)))
+  const chunks = chunksOf(topics, mirrorLimits.mirrorTopicsPerRequest)
+  const denials = new Map<string, number>()
+  for (const { name, partitionResponses } of (yield* Effect.forEach(chunks, (some) => probe(source, some))).flat())
+    for (const { errorCode } of partitionResponses) if (DENIALS.has(errorCode)) denials.set(name, errorCode)
+  return denials
 })
 
 const denialText = (errorCode: number, topics: ReadonlyArray<string>): string => {
@@ -128,7 +126,8 @@ export const checkGroupPermissions = Effect.fnUntraced(function* (
 
 const DENIED = errorCodes.GROUP_AUTHORIZATION_FAILED
 
-const INIT_PRODUCER_ID_OF_KIP_360 = 3
+const hasKip360 = (api: { readonly apiKey: number; readonly maxVersion: number }): boolean =>
+  api.apiKey === InitProducerId.key && api.maxVersion >= 3
 
 /**
  * Checks that the source is recent enough for `forward` and `reverse`.
@@ -142,8 +141,6 @@ const INIT_PRODUCER_ID_OF_KIP_360 = 3
 export const acceptsUnknownProducers = (source: Cluster): Effect.Effect<boolean, ClusterError> =>
   retrying(source, { operation: "ApiVersions", timeoutMs: mirrorLimits.mirrorQueryMs }, ({ from }) =>
     Effect.map(source.request(from, { api: ApiVersions, versionMax: 0, body: {} }), ({ apiKeys }) =>
-      apiKeys.some(
-        ({ apiKey, maxVersion }) => apiKey === InitProducerId.key && maxVersion >= INIT_PRODUCER_ID_OF_KIP_360
-      )
+      apiKeys.some(hasKip360)
     )
   )

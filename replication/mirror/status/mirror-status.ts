@@ -84,9 +84,8 @@ export const buildStatus = (
   reports: ReadonlyMap<string, MirrorReport>
 ): MirrorStatus => {
   const { name, acls } = document
-  const reported = new Map(
-    [...reports].flatMap(([agent, { partitions }]) => partitions.map((each) => [placeText(each), { ...each, agent }]))
-  )
+  const all = [...reports].flatMap(([agent, { partitions }]) => partitions.map((each) => ({ ...each, agent })))
+  const reported = new Map(all.map((each) => [placeText(each), each]))
   const topics = topicsOfMirror(state, name).map((topic): TopicStatus => {
     const partitions = topic.partitions.map(({ partition, highWatermark }) => {
       const { lag, lastContactAtMs, agent, trouble } = reported.get(placeText({ topic: topic.name, partition })) ?? {}

@@ -32,10 +32,10 @@ import { isIncluded, renamed } from "../document/topic-patterns.ts"
  * yet.
  */
 export const surveyAcls = Effect.fnUntraced(function* (
-  { document, source, access, log: { state } }: OpenMirror,
+  { document, source, settings, log: { state } }: OpenMirror,
   planned: ReadonlyArray<readonly [sourceTopic: string, topic: string]> = []
 ) {
-  if (lacksAclMode(access)) {
+  if (lacksAclMode(settings)) {
     return yield* new MirrorError({
       message: "the agents' setting acl.mode is not set: set it to enforce, shadow or off; or remove `acls`"
     })
@@ -93,18 +93,15 @@ const withheldText = (acls: ReadonlyArray<Acl>): string =>
  * An administrator of the source controls these ACLs, so their changes are audited like the ACL changes that a client
  * requests.
  */
-const auditAclChanges = (mirror: string, changes: ChangeSecurity["changes"]): Effect.Effect<void> => {
+const auditAclChanges = Effect.fnUntraced(function* (mirror: string, changes: ChangeSecurity["changes"]) {
   const actor = { principal: `Mirror:${mirror}` }
   const aclsWithout = (side: "before" | "after"): ReadonlyArray<Acl> =>
     changes
-      .filter((row) => row[side] === undefined)
-      .map(({ key }) => aclOfKey(key))
+      .flatMap((row) => (row[side] === undefined ? aclOfKey(row.key) : []))
       .filter((acl) => typeof acl !== "string")
-  return Effect.andThen(
-    auditAcls("audit.create_acls", actor, aclsWithout("before")),
-    auditAcls("audit.delete_acls", actor, aclsWithout("after"))
-  )
-}
+  yield* auditAcls("audit.create_acls", actor, aclsWithout("before"))
+  yield* auditAcls("audit.delete_acls", actor, aclsWithout("after"))
+})
 
 /** Returns the keys of the ACLs that the mirror has created. */
 export const aclsOfMirror = (state: Pick<LogState, "security">, mirror: string): ReadonlyArray<string> =>

@@ -29,10 +29,8 @@ export const buildForecast = (evidence: Evidence): ThroughputForecast => {
     .toSorted((left, right) => right.load.recordsPerSecond - left.load.recordsPerSecond)
     .slice(0, mirrorLimits.mirrorJudgedProducersMax)
   const unjudged = all.length > producers.length ? [`only the ${producers.length} busiest producers were judged`] : []
-  const latencies = new WriteLatencies(paths, [
-    ...otherWriters,
-    ...all.map(({ load }) => ({ count: 1, bytesPerSecond: load.bytesPerSecond }))
-  ])
+  const ownWriters = all.map(({ load }) => ({ count: 1, bytesPerSecond: load.bytesPerSecond }))
+  const latencies = new WriteLatencies(paths, [...otherWriters, ...ownWriters])
   const forecasts = producers
     .map((producer): ProducerForecast => {
       const { client, producerId, load } = producer

@@ -91,7 +91,7 @@ describe("without a stated acl.mode", () => {
   })
 
   it("a client cannot create ACLs through a mirror", () => {
-    const mirror = { access: fileOf({ settings: { "mirror.open.access": "old:write" } }).topology.settings, log: {} }
+    const mirror = { settings: fileOf({ settings: { "mirror.open.access": "old:write" } }).topology.settings, log: {} }
     assert.include(Effect.runSync(Effect.flip(surveyAcls(mirror))).message, "acl.mode is not set")
   })
 })
