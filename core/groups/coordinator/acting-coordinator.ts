@@ -10,11 +10,16 @@
  * ends permanently when the epoch is over or the database cannot confirm it (group-coordinator.ts). All waiting
  * requests then get NOT_COORDINATOR.
  */
-import { type Clock, Effect, Latch } from "effect"
+import { type Clock, Deferred, Effect, Latch } from "effect"
 import { type CommitLog, type CommitLogError } from "#core/log/commit-log.ts"
 import { type AppliedEntry } from "#core/log/state/log-state.ts"
 import { assert } from "#core/model/assert.ts"
-import { type GroupAction, type GroupSettings, type RequestToken } from "#core/groups/rules/group-types.ts"
+import {
+  type GroupAction,
+  type GroupSettings,
+  type RequestToken,
+  type ResponseAction
+} from "#core/groups/rules/group-types.ts"
 import { type GroupActions, Groups } from "#core/groups/rules/groups.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import { errorOfGroupCommand } from "#core/log/kafka-error.ts"
@@ -28,8 +33,8 @@ import { coordinatorLimits } from "./limits.ts"
 import { type Authorizer } from "#core/security/authorization/authorizer.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
 import { memoized } from "#core/model/collections/memoized.ts"
+import { Tally } from "#core/model/collections/tally.ts"
 
-type GroupResponseAction = Extract<GroupAction, { readonly token: RequestToken | undefined }>
 type Persist = Extract<GroupAction, { readonly kind: "persist" }>
 
 export interface GroupCounters {
@@ -38,9 +43,8 @@ export interface GroupCounters {
   offsetsExpired: number
 }
 
-interface ActingParts {
+export interface ActingParts {
   readonly authorizer?: Authorizer | undefined
-  readonly epoch: number
   readonly settings: Settings
   readonly log: CommitLog["Service"]
   readonly clock: Clock.Clock
@@ -49,13 +53,6 @@ interface ActingParts {
   readonly freshId: () => string
   /** Starts an effect in the background immediately. */
   readonly fork: (effect: Effect.Effect<void>) => void
-  /** The send time of the database query that confirmed the epoch. */
-  readonly confirmedAtMs: number
-}
-
-interface Waiter {
-  response: GroupResponseAction | undefined
-  resume: ((response: GroupResponseAction) => void) | undefined
 }
 
 export class ActingCoordinator {
@@ -69,23 +66,22 @@ export class ActingCoordinator {
   readonly log: CommitLog["Service"]
   readonly counters: GroupCounters
   readonly freshId: () => string
-  private readonly agentSettings: Settings
-  private readonly clock: Clock.Clock
-  private readonly fork: ActingParts["fork"]
+  private readonly parts: ActingParts
   private readonly timers = new GroupTimers()
-  private readonly waiters = new Map<RequestToken, Waiter>()
+  private readonly waiters = new Map<RequestToken, Deferred.Deferred<ResponseAction>>()
   /** The number of unconfirmed offset commits, by group. */
-  private readonly commits = new Map<string, number>()
+  private readonly commits = new Tally<string>()
   private readonly timerSet = Latch.makeUnsafe()
   private lastToken = 0
   /** When the current sleep of `wakeGroups` ends. */
   private sleepsUntilMs = -Infinity
   private over = false
-  private confirmedAtMs: number
+  /** The send time of the last database query that confirmed the epoch. */
+  confirmedAtMs: number
 
-  constructor(parts: ActingParts) {
-    this.epoch = parts.epoch
-    this.agentSettings = parts.settings
+  constructor(parts: ActingParts, epoch: number, confirmedAtMs: number) {
+    this.parts = parts
+    this.epoch = epoch
     this.log = parts.log
     const { state: logState } = parts.log
     this.consumerGroupSettings = (name) => consumerGroupSettingsOf(parts.settings, logState, name)
@@ -99,17 +95,15 @@ export class ActingCoordinator {
       isShareGroup
     }))
     this.groups = new Groups(() => groupSettingsOf(this.settings), logState)
-    this.shareMembers = new ShareMembers({ ...parts, nowMs: () => this.nowMs })
+    this.shareMembers = new ShareMembers({ log: parts.log, fork: parts.fork, epoch, nowMs: () => this.nowMs })
     this.commitOrder = new CommitOrder(logState)
     this.counters = parts.counters
     this.freshId = parts.freshId
-    this.clock = parts.clock
-    this.fork = parts.fork
-    this.confirmedAtMs = parts.confirmedAtMs
+    this.confirmedAtMs = confirmedAtMs
   }
 
   get settings(): CoordinatorSettings {
-    return coordinatorSettingsOf(this.agentSettings, this.log.state)
+    return coordinatorSettingsOf(this.parts.settings, this.log.state)
   }
 
   get isOver(): boolean {
@@ -125,7 +119,7 @@ export class ActingCoordinator {
   }
 
   get nowMs(): number {
-    return monotonicMsOf(this.clock)
+    return monotonicMsOf(this.parts.clock)
   }
 
   /**
@@ -137,32 +131,22 @@ export class ActingCoordinator {
     return false
   }
 
-  /** Records that the database has confirmed the epoch, in a query that was sent at `requestedAtMs`. */
-  confirmed(requestedAtMs: number): void {
-    this.confirmedAtMs = requestedAtMs
-  }
-
   /**
    * Passes a request to the state machine at once, and returns an effect that waits for the response. Interrupting the
    * effect does not affect the group, because membership does not depend on a connection.
    */
-  submit<Kind extends GroupResponseAction["kind"]>(
+  submit<Kind extends ResponseAction["kind"]>(
     _kind: Kind,
     begin: (token: RequestToken) => GroupActions
-  ): Effect.Effect<Extract<GroupResponseAction, { readonly kind: Kind }>> {
+  ): Effect.Effect<Extract<ResponseAction, { readonly kind: Kind }>> {
     assert(!this.over, "a coordinator that is over gets no requests")
     this.lastToken += 1
     const token = this.lastToken
-    const waiter: Waiter = { response: undefined, resume: undefined }
+    const response = Deferred.makeUnsafe<ResponseAction>()
     const actions = begin(token)
-    this.waiters.set(token, waiter)
+    this.waiters.set(token, response)
     this.carryOut(actions)
-    const response = Effect.callback<GroupResponseAction>((resume) => {
-      if (waiter.response !== undefined) return resume(Effect.succeed(waiter.response))
-      waiter.resume = (given) => resume(Effect.succeed(given))
-      return Effect.sync(() => void this.waiters.delete(token))
-    })
-    return response as Effect.Effect<never>
+    return Deferred.await(response) as Effect.Effect<never>
   }
 
   /**
@@ -170,20 +154,15 @@ export class ActingCoordinator {
    * time, or the client would get an acknowledgement for deleted offsets.
    */
   committing(groupId: string, committed: Effect.Effect<void>): Effect.Effect<void> {
-    const count = (step: 1 | -1): void => {
-      const underWay = (this.commits.get(groupId) ?? 0) + step
-      if (underWay === 0) this.commits.delete(groupId)
-      else this.commits.set(groupId, underWay)
-    }
     return Effect.acquireUseRelease(
-      Effect.sync(() => count(1)),
+      Effect.sync(() => this.commits.add(groupId, 1)),
       () => committed,
-      () => Effect.sync(() => count(-1))
+      () => Effect.sync(() => this.commits.add(groupId, -1))
     )
   }
 
   isCommitting(groupId: string): boolean {
-    return this.commits.has(groupId)
+    return this.commits.of(groupId) > 0
   }
 
   /**
@@ -193,14 +172,6 @@ export class ActingCoordinator {
   readonly confirmCurrent: Effect.Effect<boolean> = Effect.suspend(() =>
     Effect.match(this.log.barrier, { onFailure: () => false, onSuccess: () => !this.over })
   )
-
-  /**
-   * Loads all groups from the log state, a few in each turn of the event loop. Nothing else may change the groups while
-   * they are loading.
-   */
-  readonly load: Effect.Effect<void> = Effect.suspend(() => this.loadAll())
-
-  readonly wakeGroups: Effect.Effect<void> = Effect.suspend(() => this.wakeUntilOver())
 
   /** Ends this coordinator. All waiting requests get NOT_COORDINATOR. */
   end(): void {
@@ -228,12 +199,13 @@ export class ActingCoordinator {
           this.persist(action)
           break
         case "schedule":
-          this.schedule(action.groupId, action.atMs)
+          this.timers.set(action.groupId, action.atMs)
+          if (action.atMs < this.sleepsUntilMs) this.timerSet.openUnsafe()
           break
         case "rebalancing": {
           this.counters.rebalances += 1
           const { groupId, generation, reason } = action
-          this.fork(logEvent("group.rebalancing", { group: groupId, generation, reason }))
+          this.parts.fork(logEvent("group.rebalancing", { group: groupId, generation, reason }))
           break
         }
         default:
@@ -242,12 +214,11 @@ export class ActingCoordinator {
     }
   }
 
-  private response(response: GroupResponseAction): void {
+  private response(response: ResponseAction): void {
     const waiter = this.waiters.get(response.token)
     if (waiter === undefined) return
     this.waiters.delete(response.token)
-    if (waiter.resume === undefined) waiter.response = response
-    else waiter.resume(response)
+    Deferred.doneUnsafe(waiter, Effect.succeed(response))
   }
 
   /** Appends a group's change. Changes enter the log in call order. */
@@ -265,15 +236,10 @@ export class ActingCoordinator {
         logEvent("group.write_internal_error", { group: groupId, error: String(defect) }),
         confirmed(errorCodes.UNKNOWN_SERVER_ERROR)
       )
-    this.fork(Effect.catchDefect(changed, invalid))
+    this.parts.fork(Effect.catchDefect(changed, invalid))
   }
 
-  private schedule(groupId: string, atMs: number): void {
-    this.timers.set(groupId, atMs)
-    if (atMs < this.sleepsUntilMs) this.timerSet.openUnsafe()
-  }
-
-  private readonly wakeUntilOver = Effect.fnUntraced(function* (this: ActingCoordinator) {
+  readonly wakeGroups: Effect.Effect<void> = Effect.gen({ self: this }, function* () {
     while (!this.over) {
       // If this agent was stalled, heartbeats are waiting in its sockets. Read them before expiring members.
       if (this.nowMs - this.timers.nextMs > coordinatorLimits.groupWakeLateMs)
@@ -304,7 +270,11 @@ export class ActingCoordinator {
     }
   })
 
-  private readonly loadAll = Effect.fnUntraced(function* (this: ActingCoordinator) {
+  /**
+   * Loads all groups from the log state, a few in each turn of the event loop. Nothing else may change the groups while
+   * they are loading.
+   */
+  readonly load: Effect.Effect<void> = Effect.gen({ self: this }, function* () {
     // Iterate over a copy, because a concurrent topic deletion may remove offsets from the groups.
     const known = [...this.log.state.groups()]
     const staging = this.log.state.transactions.openValues().flatMap(({ open }) => open.groups())
@@ -314,10 +284,7 @@ export class ActingCoordinator {
       if (records.size > 0) {
         const read = yield* Effect.result(Effect.try(() => this.groups.load(groupId, records, this.nowMs)))
         if (read._tag === "Failure") {
-          yield* logEvent("group.load_failed", {
-            group: groupId,
-            error: String(read.failure.cause)
-          })
+          yield* logEvent("group.load_failed", { group: groupId, error: String(read.failure.cause) })
         }
         this.carryOut(
           read._tag === "Success" ? read.success : this.groups.recreate(groupId, records.keys(), this.nowMs)

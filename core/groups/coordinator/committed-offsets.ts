@@ -100,7 +100,13 @@ const submitOffsets = (
   if (problem !== errorCodes.NONE) return Effect.succeed(offsets.map(() => problem))
   const codes = offsets.map((offset) => problemOf(offset, coordinator.settings.offsetMetadataLengthMax))
   const valid = offsets.flatMap((offset, index) => (codes[index] === errorCodes.NONE ? [{ offset, index }] : []))
-  const commits = splitIntoCommands(valid).map((part, nth) => {
+  // Each part must fit into a log entry.
+  const parts = groupsWithin(
+    valid,
+    ({ offset }) => OFFSET_LENGTH + offset.metadata.length,
+    coordinatorLimits.offsetsCommandLength
+  )
+  const commits = parts.map((part, nth) => {
     const setAllErrorCodes = (errorCode: number): void => {
       for (const { index } of part) codes[index] = errorCode
     }
@@ -131,15 +137,6 @@ const submitOffsets = (
 
 const problemOfClaim = (coordinator: ActingCoordinator, claim: OffsetCommitClaim): number =>
   coordinator.isOver ? errorCodes.NOT_COORDINATOR : coordinator.groups.mayCommit(claim, coordinator.nowMs)
-
-interface ValidOffset {
-  readonly offset: OffsetToCommit
-  readonly index: number
-}
-
-/** Splits the offsets into parts that each fit into a log entry. */
-const splitIntoCommands = (valid: ReadonlyArray<ValidOffset>): ReadonlyArray<ReadonlyArray<ValidOffset>> =>
-  groupsWithin(valid, ({ offset }) => OFFSET_LENGTH + offset.metadata.length, coordinatorLimits.offsetsCommandLength)
 
 /** An upper limit for the encoded size of an offset without its metadata. */
 const OFFSET_LENGTH = 64

@@ -13,7 +13,7 @@
  *
  * While no agent can write to the database, there is no coordinator, and outage-responses.ts keeps stable groups alive.
  */
-import { Clock, Context, Effect, FiberSet, Latch, Layer, Option, Result, type Scope } from "effect"
+import { Clock, Context, Effect, FiberSet, Latch, Layer, Option, Result } from "effect"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import { CommitLog } from "#core/log/commit-log.ts"
 import { type LogMember } from "#core/log/log-peers.ts"
@@ -34,7 +34,7 @@ import { isServed, type Registry, makeRegistry } from "#core/protocol/registry.t
 import { type Api, type RequestOf, type ResponseInput } from "#core/protocol/schema.ts"
 import { Metrics } from "#core/telemetry/metrics.ts"
 import { monotonicMsOf } from "#core/runtime/monotonic.ts"
-import { ActingCoordinator, type GroupCounters } from "./acting-coordinator.ts"
+import { ActingCoordinator, type ActingParts } from "./acting-coordinator.ts"
 import { type Settings } from "#core/config/settings.ts"
 import { type CoordinatorPeerError, CoordinatorPeers, type ProxiedRequest } from "./coordinator-peers.ts"
 import { type GroupApi, type GroupClient } from "./group-api.ts"
@@ -92,19 +92,13 @@ export class GroupCoordinator extends Context.Service<
     Layer.effect(GroupCoordinator, make(options))
 }
 
-interface State {
-  readonly options: GroupCoordinatorOptions
+interface State extends ActingParts {
   readonly byKey: ReadonlyMap<number, GroupApi>
   readonly registry: Registry
-  readonly log: CommitLog["Service"]
   readonly view: SequencerView["Service"]
   readonly peers: CoordinatorPeers["Service"]
   readonly outage: DatabaseOutage
   readonly respondDuringOutage: OutageResponder
-  readonly clock: Clock.Clock
-  readonly counters: GroupCounters
-  readonly freshId: () => string
-  readonly fork: (effect: Effect.Effect<void>) => void
   /** A latch that opens when the coordinator may have changed, or has become ready. */
   readonly changed: Latch.Latch
   acting: ActingCoordinator | undefined
@@ -120,18 +114,12 @@ interface State {
   readonly passing: Latch.Latch
 }
 
-export const make = Effect.fnUntraced(function* (
-  options: GroupCoordinatorOptions
-): Effect.fn.Return<
-  GroupCoordinator["Service"],
-  never,
-  CommitLog | SequencerView | CoordinatorPeers | Entropy | Metrics | Scope.Scope
-> {
+const make = Effect.fnUntraced(function* (options: GroupCoordinatorOptions) {
   const entropy = yield* Entropy
   const fork = yield* FiberSet.makeRuntime<never, void>()
   const [log, outage] = [yield* CommitLog, yield* DatabaseOutage]
   const state: State = {
-    options,
+    ...options,
     byKey: new Map(options.apis.map((groupApi) => [groupApi.api.key, groupApi])),
     registry: makeRegistry(options.apis.map(({ api }) => api)),
     log,
@@ -199,20 +187,18 @@ const handleFrame = (
   const { api, handle, refusalOf } = byKey.get(header.apiKey)!
   const client = { apiVersion, clientId: clientId ?? "", clientHost, principal, seenSeq, origin }
   const body = decodeRequestBody(api, header, request) as never
-  return framed({ api, apiVersion, refuse: refusalOf(body, apiVersion) }, () => handle(body, acting, client))
-}
-
-/** The parts of a request that are kept while it waits for its response. */
-interface Begun {
-  readonly api: Api
-  readonly apiVersion: number
-  readonly refuse: (errorCode: number) => unknown
+  return framed(api, apiVersion, refusalOf(body, apiVersion), () => handle(body, acting, client))
 }
 
 /**
  * Encodes the response. This is a separate function so that the waiting closure does not capture the request's bytes.
  */
-const framed = ({ api, apiVersion, refuse }: Begun, begin: () => Effect.Effect<unknown>): Effect.Effect<Buffer> => {
+const framed = (
+  api: Api,
+  apiVersion: number,
+  refuse: (errorCode: number) => unknown,
+  begin: () => Effect.Effect<unknown>
+): Effect.Effect<Buffer> => {
   const encode = (responseBody: unknown) =>
     encodeResponse({ api, version: apiVersion, correlationId: 0, body: responseBody as never })
   // An unhandled defect would close the peer connection, which carries the requests of all clients of the proxying
@@ -228,15 +214,6 @@ const framed = ({ api, apiVersion, refuse }: Begun, begin: () => Effect.Effect<u
     const isTooLong = encoded.byteLength > coordinatorLimits.groupResponseBytesMax
     return frameOf(isTooLong ? encode(refuse(errorCodes.MESSAGE_TOO_LARGE)) : encoded)
   }
-  return begun(begin, finish, recover)
-}
-
-/** Calls `begin` synchronously. `recover` handles any defect in `begin`, in its effect or in `finish`. */
-const begun = <A, B>(
-  begin: () => Effect.Effect<A>,
-  finish: (responseBody: A) => B,
-  recover: (defect: unknown) => Effect.Effect<B>
-): Effect.Effect<B> => {
   try {
     return Effect.catchDefect(Effect.map(begin(), finish), recover)
   } catch (defect) {
@@ -331,18 +308,8 @@ const confirm = Effect.fnUntraced(function* (state: State) {
 })
 
 const coordinateEpoch = Effect.fnUntraced(function* (state: State, confirmedAtMs: number) {
-  const { options, log, view, clock, counters, freshId, fork, changed: signal } = state
-  const acting = new ActingCoordinator({
-    epoch: view.epoch(),
-    settings: options.settings,
-    authorizer: options.authorizer,
-    log,
-    clock,
-    counters,
-    freshId,
-    fork,
-    confirmedAtMs
-  })
+  const { log, view, changed: signal } = state
+  const acting = new ActingCoordinator(state, view.epoch(), confirmedAtMs)
   state.acting = acting
   state.isLoaded = false
   const stopListening = log.onApplied(acting.applied)
@@ -371,7 +338,7 @@ const keepConfirming = Effect.fnUntraced(function* (state: State, acting: Acting
     if (!acting.isCurrent) break
     const requestedAtMs = yield* confirm(state)
     if (requestedAtMs === undefined) continue
-    acting.confirmed(requestedAtMs)
+    acting.confirmedAtMs = requestedAtMs
     if (acting.isCurrent) acting.shareMembers.removeSilent()
   }
 })
@@ -421,8 +388,8 @@ const send = <A extends Api>(
   const frame = frameOf(encodeRequest({ api, version, correlationId: 0, clientId, body: request as never }))
   park()
   if (frame.length > limits.groupRequestBytesMax) return Effect.succeed(refuse(errorCodes.INVALID_REQUEST))
-  const wanted = { frame, clientHost, principal, seenSeq, origin, isRepeatable }
-  const responseBody = Effect.map(routeWithRetries(state, wanted), (response) =>
+  const proxied = { request: frame, clientHost, principal, seenSeq, origin }
+  const responseBody = Effect.map(routeWithRetries(state, proxied, isRepeatable), (response) =>
     typeof response === "number"
       ? (fallback?.() ?? refuse(response))
       : (decodeResponse({ api, version, frame: response }).body as ResponseInput<A>)
@@ -437,22 +404,20 @@ const counted = <A>(state: State, response: Effect.Effect<A>): Effect.Effect<A> 
   return Effect.ensuring(response, done)
 }
 
-/** A request encoded into its own buffer, so that it can be sent to any coordinator. */
-interface Wanted extends Omit<ProxiedRequest, "epoch" | "request"> {
-  readonly frame: Buffer
-  readonly isRepeatable: boolean
-}
-
-/** Sends the request to the coordinator, with retries. Returns the response frame or an error code. */
-const routeWithRetries = Effect.fnUntraced(function* (state: State, wanted: Wanted) {
+/** Sends a request that has its own buffer to the coordinator, with retries. Returns the response frame or an error code. */
+const routeWithRetries = Effect.fnUntraced(function* (
+  state: State,
+  request: Omit<ProxiedRequest, "epoch">,
+  isRepeatable: boolean
+) {
   const { clock, view } = state
   const startedAtMs = monotonicMsOf(clock)
   while (true) {
     const epoch = view.epoch()
-    const attempted = yield* Effect.result(routeOnce(state, { ...wanted, epoch }))
+    const attempted = yield* Effect.result(routeOnce(state, { ...request, epoch }))
     if (Result.isSuccess(attempted) && attempted.success !== undefined) return attempted.success
     const isInDoubt = Result.isFailure(attempted) && attempted.failure.outcome === "indefinite"
-    if (isInDoubt && !wanted.isRepeatable) return errorCodes.NOT_COORDINATOR
+    if (isInDoubt && !isRepeatable) return errorCodes.NOT_COORDINATOR
     const leftMs = startedAtMs + coordinatorWaitMs(state) - monotonicMsOf(clock)
     if (leftMs <= 0) return errorCodes.COORDINATOR_NOT_AVAILABLE
     state.changed.closeUnsafe()
@@ -471,17 +436,13 @@ const coordinatorWaitMs = ({ outage }: State): number =>
     : coordinatorLimits.groupCoordinatorWaitMs
 
 /** Makes one attempt to reach the coordinator. If no coordinator is known, it sends nothing and returns undefined. */
-const routeOnce = (
-  state: State,
-  { frame, clientHost, principal, seenSeq, origin, epoch }: Wanted & { readonly epoch: number }
-): Effect.Effect<Buffer | undefined, CoordinatorPeerError> => {
+const routeOnce = (state: State, proxied: ProxiedRequest): Effect.Effect<Buffer | undefined, CoordinatorPeerError> => {
   const { peers } = state
-  const proxied = { epoch, clientHost, principal, seenSeq, origin, request: frame }
   const acting = actingNow(state)
   if (acting !== undefined) return handleFrame(state, acting, proxied)
   const member = memberOf(state)
   if (member === undefined || member.session === peers.self.session) return Effect.succeed(undefined)
-  state.proxiedTo = { member, epoch }
+  state.proxiedTo = { member, epoch: proxied.epoch }
   state.proxiedInFlight += 1
   state.passing.openUnsafe()
   return Effect.ensuring(

@@ -17,11 +17,11 @@ import { type LogState, type PartitionState, type TopicState } from "#core/log/s
 import { memoized } from "#core/model/collections/memoized.ts"
 import { type Uuid } from "#core/model/uuid.ts"
 import { decodeSubscribedTopics } from "#core/protocol/consumer-protocol.ts"
-import { ProtocolError } from "#core/protocol/protocol-error.ts"
 import { CONSUMER_PROTOCOL_TYPE } from "#core/groups/rules/classic-group.ts"
 import { memberKey } from "#core/groups/rules/consumer/consumer-group.ts"
 import { decodeMember } from "#core/groups/rules/consumer/consumer-records.ts"
 import { CLASSIC_GROUP_KEY, decodeGroupSnapshot } from "#core/groups/rules/group-record.ts"
+import { unlessMalformed } from "#core/groups/rules/versioned-record.ts"
 
 export interface Lag {
   /** The records that the group has not consumed, and can still read. */
@@ -165,12 +165,8 @@ const shareProgress = (state: LogState, { groupId, members }: ShareGroup): Progr
       const log = state.topicById(share.topicId)?.partitions[share.partition]
       if (log === undefined) continue
       const lag = shareLagOf(share, log)
-      visit(
-        log,
-        startOffsetOf(share, log),
-        lag,
-        shareLagOf(share, { logStartOffset: 0, highWatermark: log.highWatermark }) - lag
-      )
+      const withDeleted = shareLagOf(share, { logStartOffset: 0, highWatermark: log.highWatermark })
+      visit(log, startOffsetOf(share, log), lag, withDeleted - lag)
     }
   },
   hasOffset: ({ topic: { topicId }, partition }) =>
@@ -203,14 +199,7 @@ export const hasSubscriptions = ({ records }: GroupRecord): boolean => (subscrip
 
 /** Decodes each record once. The coordinator reports a malformed record when it loads the group. */
 export const reader = <Value>(decode: (record: Uint8Array) => Value | undefined) =>
-  memoized((record: Uint8Array): Value | undefined => {
-    try {
-      return decode(record)
-    } catch (error) {
-      if (error instanceof ProtocolError) return undefined
-      throw error
-    }
-  })
+  memoized((record: Uint8Array) => unlessMalformed(() => decode(record)))
 
 const readClassic = reader((record): ReadonlyArray<Subscription> | undefined => {
   const { protocolType, members } = decodeGroupSnapshot(record)

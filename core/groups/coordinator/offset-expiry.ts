@@ -6,7 +6,7 @@
  * Neither is an offset for which an open transaction has staged a new value, or a group that is in an open transaction.
  */
 import { Effect, type Scope } from "effect"
-import { type Group } from "#core/groups/rules/groups.ts"
+import { type Group } from "#core/groups/rules/group-event.ts"
 import { offsetExpiry } from "#core/groups/rules/group-views.ts"
 import { type PartitionOffset } from "#core/log/features/groups/group-offsets.ts"
 import { isMirrored } from "#core/log/features/ownership/topic-ownership.ts"

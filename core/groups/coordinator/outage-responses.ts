@@ -7,11 +7,11 @@
  */
 import { type LogState } from "#core/log/state/log-state.ts"
 import { type DatabaseOutage } from "#core/ports/database-outage.ts"
-import { ProtocolError } from "#core/protocol/protocol-error.ts"
 import { type Api, type RequestOf, type ResponseInput } from "#core/protocol/schema.ts"
 import { type Settings } from "#core/config/settings.ts"
 import { consumerGroupSettingsOf } from "./coordinator-settings.ts"
 import { type GroupApi, type StoredGroups } from "./group-api.ts"
+import { unlessMalformed } from "#core/groups/rules/versioned-record.ts"
 
 /** Returns undefined if there is no outage, or if the request needs a coordinator. */
 export type OutageResponder = <A extends Api>(
@@ -24,13 +24,7 @@ export const makeOutageResponder = (outage: DatabaseOutage, state: LogState, set
     recordsOf: (groupId) => state.group(groupId)?.records ?? new Map(),
     settingsOf: (name) => consumerGroupSettingsOf(settings, state, name)
   }
-  return ({ duringOutage }, request) => {
-    try {
-      return outage.areGroupsFrozen() ? duringOutage?.(request, groups) : undefined
-    } catch (error) {
-      // The next coordinator reports a group whose records are malformed, and recreates it.
-      if (error instanceof ProtocolError) return undefined
-      throw error
-    }
-  }
+  // The next coordinator reports a group whose records are malformed, and recreates it.
+  return ({ duringOutage }, request) =>
+    outage.areGroupsFrozen() ? unlessMalformed(() => duringOutage?.(request, groups)) : undefined
 }

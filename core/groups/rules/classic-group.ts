@@ -3,7 +3,7 @@
  *
  * Invariants:
  * - All counters agree with the members.
- * - The leader is a member or null, and every instance id maps to a member.
+ * - The leader is a member or null.
  * - `pendingSync` contains only members. A pending member is not yet a member.
  *
  * Kafka: ClassicGroup. Unlike in Kafka, members are kept in join order instead of hash order, so that votes and
@@ -18,28 +18,24 @@ import {
   metadataOf,
   NO_BYTES,
   protocolBytes,
-  voteOf
+  detailsOf,
+  type MemberChange
 } from "./group-member.ts"
 import {
   type GroupSnapshot,
   type GroupState,
   type JoinedMember,
   type MemberProtocol,
-  type RequestToken
+  type RequestToken,
+  type HeartbeatRequest
 } from "./group-types.ts"
 import { groupLimits } from "./limits.ts"
 import { decodeSubscribedTopics } from "#core/protocol/consumer-protocol.ts"
+import { BaseGroup } from "./base-group.ts"
+import { Tally } from "#core/model/collections/tally.ts"
 
 /** The protocol type whose metadata lists the subscribed topics. */
 export const CONSUMER_PROTOCOL_TYPE = "consumer"
-
-/**
- * The total members and memory of all groups, including pending members. The totals are checked against `groupLimits`.
- */
-export interface GroupsUsage {
-  members: number
-  bytes: number
-}
 
 /**
  * The timer that ends the join phase. A group that was empty waits for an initial delay, which is extended if more
@@ -59,48 +55,30 @@ const previousStates: Record<GroupState, ReadonlyArray<GroupState>> = {
 
 const pendingBytes = (memberId: string): number => groupLimits.groupMemberBytes + 2 * memberId.length
 
-export class ClassicGroup {
+export class ClassicGroup extends BaseGroup<GroupMember> {
   readonly type = "classic"
-  readonly groupId: string
-  private readonly usage: GroupsUsage
   private stateNow: GroupState = "Empty"
   private stateBefore: GroupState = "Dead"
   generation = 0
   protocolType: string | null = null
   protocol: string | null = null
   leader: string | null = null
-  private readonly membersById = new Map<string, GroupMember>()
-  private readonly memberIdByInstance = new Map<string, string>()
   /** The member ids that were issued but not used yet, with their deadlines, oldest first. */
   private readonly pending = new Map<string, number>()
+  readonly pendingMembers: ReadonlyMap<string, number> = this.pending
   /** The members that have not sent SyncGroup in this generation. */
   readonly pendingSync = new Set<string>()
   /** The number of members that support each protocol. */
-  private readonly knownBy = new Map<string, number>()
+  private readonly knownBy = new Tally<string>()
   private waitingForJoin = 0
-  private bytesNow = 0
   /** The topics that this generation's members subscribe to, or undefined if they are unknown. */
   subscribedTopics: ReadonlySet<string> | undefined
   /** Whether a member has joined since the initial delay started or was last extended. */
   hasNewMember = false
   joinTimer: JoinTimer | undefined
   syncEndsMs = Infinity
-  /** When to retry the failed log entry that records that the group is empty. */
-  writeAgainMs = Infinity
-  /** `wakeMs` is when `wake` must be called next. `scheduledMs` is the time in the last `schedule` action. */
-  wakeMs = Infinity
-  scheduledMs = Infinity
-  /** The number of this group's log entries that are not confirmed yet. */
-  unconfirmed = 0
   /** The keys of log records that remain from when this was a KIP-848 group. The next log entry removes them. */
   leftovers: Array<string> = []
-  /** Whether the group has committed offsets. Such a group continues to exist without members. */
-  hasOffsets = false
-
-  constructor(groupId: string, usage: GroupsUsage) {
-    this.groupId = groupId
-    this.usage = usage
-  }
 
   get state(): GroupState {
     return this.stateNow
@@ -108,29 +86,20 @@ export class ClassicGroup {
   get previousState(): GroupState {
     return this.stateBefore
   }
-  get members(): ReadonlyMap<string, GroupMember> {
-    return this.membersById
-  }
-  get pendingMembers(): ReadonlyMap<string, number> {
-    return this.pending
-  }
   get waitingForJoinCount(): number {
     return this.waitingForJoin
-  }
-  get bytes(): number {
-    return this.bytesNow
   }
   /** Whether a rebalance may start. No rebalance may start during the join phase. */
   get canRebalance(): boolean {
     return previousStates.PreparingRebalance.includes(this.stateNow)
   }
   get hasAllJoined(): boolean {
-    return this.membersById.size === this.waitingForJoin && this.pending.size === 0
+    return this.members.size === this.waitingForJoin && this.pending.size === 0
   }
   /** The longest rebalance timeout of any member, or 0 if the group has no members. */
   get rebalanceTimeoutMs(): number {
     let longest = 0
-    for (const member of this.membersById.values()) longest = Math.max(longest, member.rebalanceTimeoutMs)
+    for (const member of this.members.values()) longest = Math.max(longest, member.rebalanceTimeoutMs)
     return longest
   }
 
@@ -146,27 +115,23 @@ export class ClassicGroup {
     this.stateNow = "Stable"
   }
 
-  /** Undoes a deletion that could not be written to the log. */
-  revive(): void {
+  override release(): void {
+    this.transitionTo("Dead")
+    super.release()
+  }
+
+  override revive(): void {
     assert(this.stateNow === "Dead", "only a dead group is revived")
     this.stateNow = "Empty"
+    super.revive()
   }
 
-  memberOfInstance(instanceId: string): string | undefined {
-    return this.memberIdByInstance.get(instanceId)
-  }
-
-  /**
-   * Returns NONE, UNKNOWN_MEMBER_ID, or FENCED_INSTANCE_ID if the instance id now belongs to another member id. Kafka:
-   * validateMember.
-   */
-  memberProblem(memberId: string, instanceId: string | null): number {
-    if (instanceId !== null) {
-      const known = this.memberOfInstance(instanceId)
-      if (known === undefined) return errorCodes.UNKNOWN_MEMBER_ID
-      if (known !== memberId) return errorCodes.FENCED_INSTANCE_ID
-    }
-    return this.membersById.has(memberId) ? errorCodes.NONE : errorCodes.UNKNOWN_MEMBER_ID
+  /** Works like `findMember`, but returns ILLEGAL_GENERATION for a request of another generation. */
+  findCurrentMember(request: HeartbeatRequest): GroupMember | number {
+    const member = this.findMember(request)
+    return typeof member === "number" || request.generationId === this.generation
+      ? member
+      : errorCodes.ILLEGAL_GENERATION
   }
 
   isLeader(memberId: string): boolean {
@@ -174,7 +139,7 @@ export class ClassicGroup {
   }
 
   addPending(memberId: string, untilMs: number): void {
-    assert(!this.membersById.has(memberId), "a pending member is no member")
+    assert(!this.members.has(memberId), "a pending member is no member")
     this.pending.set(memberId, untilMs)
     this.count(1, pendingBytes(memberId))
   }
@@ -184,60 +149,36 @@ export class ClassicGroup {
   }
 
   add(member: GroupMember): void {
-    const { memberId, instanceId } = member
-    assert(!this.membersById.has(memberId), "a member is added once")
-    if (this.membersById.size === 0) this.protocolType = member.protocolType
+    if (this.members.size === 0) this.protocolType = member.protocolType
     assert(this.protocolType === member.protocolType, "members have one protocol type")
-    if (instanceId !== null) {
-      assert(!this.memberIdByInstance.has(instanceId), "an instance is one member")
-      this.memberIdByInstance.set(instanceId, memberId)
-    }
-    this.removePending(memberId)
-    this.leader ??= memberId
-    this.membersById.set(memberId, member)
+    this.enlist(member, memberBytes(member))
+    this.removePending(member.memberId)
+    this.leader ??= member.memberId
     this.countProtocols(member.protocols, 1)
     if (member.joinToken !== undefined) this.waitingForJoin += 1
-    this.count(1, memberBytes(member))
   }
 
-  /**
-   * Removes a member, which must have no waiting requests. An id that is not in `members` is accepted, because it may
-   * belong to a pending member.
-   */
-  remove(memberId: string): void {
-    const member = this.membersById.get(memberId)
-    if (member !== undefined) {
-      this.membersById.delete(memberId)
-      this.countProtocols(member.protocols, -1)
-      if (member.joinToken !== undefined) this.waitingForJoin -= 1
-      if (member.instanceId !== null) this.memberIdByInstance.delete(member.instanceId)
-      this.count(-1, -memberBytes(member))
-    }
-    if (this.leader === memberId) {
-      const [first] = this.membersById.keys()
-      this.leader = first ?? null
-    }
-    this.removePending(memberId)
-    this.pendingSync.delete(memberId)
+  /** The member must have no waiting requests. */
+  remove(member: GroupMember): void {
+    this.delist(member, memberBytes(member))
+    this.countProtocols(member.protocols, -1)
+    if (member.joinToken !== undefined) this.waitingForJoin -= 1
+    if (this.isLeader(member.memberId)) this.leader = this.members.keys().next().value ?? null
+    this.pendingSync.delete(member.memberId)
   }
 
   /** Gives a static member a new id and keeps the rest of its state. The member must have no waiting requests. */
   replace(old: GroupMember, memberId: string): GroupMember {
     assert(old.instanceId !== null && old.joinToken === undefined, "a static member without a waiting join is replaced")
     const member = { ...old, memberId, isNew: false }
-    this.membersById.delete(old.memberId)
-    this.membersById.set(memberId, member)
-    this.memberIdByInstance.set(old.instanceId, memberId)
+    this.delist(old, identityBytes(old))
+    this.enlist(member, identityBytes(member))
     this.pendingSync.delete(old.memberId)
     if (this.leader === old.memberId) this.leader = memberId
-    this.count(0, identityBytes(member) - identityBytes(old))
     return member
   }
 
-  update(
-    member: GroupMember,
-    change: Pick<GroupMember, "protocols" | "rebalanceTimeoutMs" | "sessionTimeoutMs">
-  ): void {
+  update(member: GroupMember, change: MemberChange): void {
     this.countProtocols(member.protocols, -1)
     this.countProtocols(change.protocols, 1)
     this.count(0, protocolBytes(change.protocols) - protocolBytes(member.protocols))
@@ -264,8 +205,7 @@ export class ClassicGroup {
   supports(protocolType: string, protocols: ReadonlyArray<MemberProtocol>): boolean {
     if (this.stateNow === "Empty") return protocolType !== "" && protocols.length > 0
     return (
-      this.protocolType === protocolType &&
-      protocols.some(({ name }) => (this.knownBy.get(name) ?? 0) === this.membersById.size)
+      this.protocolType === protocolType && protocols.some(({ name }) => this.knownBy.of(name) === this.members.size)
     )
   }
 
@@ -274,16 +214,14 @@ export class ClassicGroup {
    * that got the first vote wins.
    */
   selectProtocol(): string {
-    const candidates = new Set<string>()
-    for (const [name, count] of this.knownBy) if (count === this.membersById.size) candidates.add(name)
-    const votes = new Map<string, number>()
-    for (const member of this.membersById.values()) {
-      const vote = voteOf(member, candidates)
+    const votes = new Tally<string>()
+    for (const { protocols } of this.members.values()) {
+      const vote = protocols.find(({ name }) => this.knownBy.of(name) === this.members.size)
       assert(vote !== undefined, "members have a protocol in common")
-      votes.set(vote, (votes.get(vote) ?? 0) + 1)
+      votes.add(vote.name, 1)
     }
     let [chosen, most] = ["", 0]
-    for (const [name, count] of votes) if (count > most) [chosen, most] = [name, count]
+    for (const [name, count] of votes.entries()) if (count > most) [chosen, most] = [name, count]
     assert(most > 0, "a group without members has no protocol")
     return chosen
   }
@@ -294,18 +232,15 @@ export class ClassicGroup {
    */
   electJoinedLeader(): boolean {
     if (this.leader === null) return false
-    if (this.membersById.get(this.leader)!.joinToken !== undefined) return true
-    for (const member of this.membersById.values()) {
-      if (member.joinToken === undefined) continue
-      this.leader = member.memberId
-      return true
-    }
-    return false
+    if (this.members.get(this.leader)!.joinToken !== undefined) return true
+    const joined = this.members.values().find(({ joinToken }) => joinToken !== undefined)
+    if (joined !== undefined) this.leader = joined.memberId
+    return joined !== undefined
   }
 
   beginGeneration(): void {
     this.generation += 1
-    const hasMembers = this.membersById.size > 0
+    const hasMembers = this.members.size > 0
     this.protocol = hasMembers ? this.selectProtocol() : null
     this.subscribedTopics = this.topicsOfMembers()
     this.transitionTo(hasMembers ? "CompletingRebalance" : "Empty")
@@ -319,7 +254,7 @@ export class ClassicGroup {
   topicsOfMembers(): ReadonlySet<string> | undefined {
     if (this.protocolType !== CONSUMER_PROTOCOL_TYPE) return undefined
     const topics = new Set<string>()
-    for (const member of this.membersById.values()) {
+    for (const member of this.members.values()) {
       const subscribed = decodeSubscribedTopics(metadataOf(member, this.protocol) ?? NO_BYTES)
       if (subscribed === undefined) return undefined
       for (const topic of subscribed) topics.add(topic)
@@ -333,7 +268,7 @@ export class ClassicGroup {
 
   /** Returns the members as the JoinGroup response lists them for the leader. */
   joinedMembers(): ReadonlyArray<JoinedMember> {
-    return Array.from(this.membersById.values(), (member) => ({
+    return Array.from(this.members.values(), (member) => ({
       memberId: member.memberId,
       instanceId: member.instanceId,
       metadata: metadataOf(member, this.protocol) ?? NO_BYTES
@@ -342,13 +277,8 @@ export class ClassicGroup {
 
   /** Returns the state to write to the log. If `assignments` is given, it replaces the members' current assignments. */
   snapshot(assignments?: ReadonlyMap<string, Uint8Array>): GroupSnapshot {
-    const members = Array.from(this.membersById.values(), (member) => ({
-      memberId: member.memberId,
-      instanceId: member.instanceId,
-      clientId: member.clientId,
-      clientHost: member.clientHost,
-      rebalanceTimeoutMs: member.rebalanceTimeoutMs,
-      sessionTimeoutMs: member.sessionTimeoutMs,
+    const members = Array.from(this.members.values(), (member) => ({
+      ...detailsOf(member),
       subscription: metadataOf(member, this.protocol) ?? NO_BYTES,
       assignment: assignments === undefined ? member.assignment : (assignments.get(member.memberId) ?? NO_BYTES)
     }))
@@ -356,41 +286,14 @@ export class ClassicGroup {
     return { protocolType, generation, protocol, leader, members }
   }
 
-  wakeBy(atMs: number): void {
-    if (atMs < this.wakeMs) this.wakeMs = atMs
-  }
-
-  /** The earliest of all deadlines. */
   nextDeadlineMs(): number {
     let atMs = Math.min(this.joinTimer?.atMs ?? Infinity, this.syncEndsMs, this.writeAgainMs)
     for (const untilMs of this.pending.values()) atMs = Math.min(atMs, untilMs)
-    for (const member of this.membersById.values()) atMs = Math.min(atMs, member.sessionEndsMs)
+    for (const member of this.members.values()) atMs = Math.min(atMs, member.sessionEndsMs)
     return atMs
   }
 
-  /** Subtracts the group's members and memory from the totals of all groups. */
-  release(): void {
-    this.usage.members -= this.membersById.size + this.pending.size
-    this.usage.bytes -= this.bytesNow
-  }
-
-  /** Adds the group's members and memory back to the totals of all groups, undoing `release`. */
-  occupy(): void {
-    this.usage.members += this.membersById.size + this.pending.size
-    this.usage.bytes += this.bytesNow
-  }
-
-  private count(members: number, bytes: number): void {
-    this.bytesNow += bytes
-    this.usage.members += members
-    this.usage.bytes += bytes
-  }
-
   private countProtocols(protocols: ReadonlyArray<MemberProtocol>, step: 1 | -1): void {
-    for (const { name } of protocols) {
-      const count = (this.knownBy.get(name) ?? 0) + step
-      if (count === 0) this.knownBy.delete(name)
-      else this.knownBy.set(name, count)
-    }
+    for (const { name } of protocols) this.knownBy.add(name, step)
   }
 }

@@ -6,7 +6,7 @@
  */
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import { type ClassicGroup } from "./classic-group.ts"
-import { type ResponseAction, type ConsumerGroup } from "./consumer/consumer-group.ts"
+import { type ConsumerGroup } from "./consumer/consumer-group.ts"
 import { type ConsumerHeartbeatResponse } from "./consumer/consumer-types.ts"
 import { type GroupMember, NO_BYTES } from "./group-member.ts"
 import { CLASSIC_GROUP_KEY, encodeGroupSnapshot } from "./group-record.ts"
@@ -17,12 +17,15 @@ import {
   type GroupSnapshot,
   type JoinResponse,
   type LeaveResponse,
-  type MemberProtocol,
   type RequestToken,
-  type SyncResponse
+  type SyncResponse,
+  type ResponseAction
 } from "./group-types.ts"
+import { type Problem } from "./base-group.ts"
 
-/** The purpose of a log entry, with the data needed to handle its confirmation or failure. */
+export type Group = ClassicGroup | ConsumerGroup
+
+/** The purpose of a log entry, with the data needed to handle its confirmation or failure. `responses` wait for it. */
 export type Confirmation =
   /** A group's first entry. */
   | { readonly kind: "created" }
@@ -41,31 +44,26 @@ export type Confirmation =
       readonly memberId: string
       readonly token: RequestToken
       readonly version: number
-      readonly oldMemberId: string
       readonly oldLeader: string | null
-      readonly oldProtocols: ReadonlyArray<MemberProtocol>
-      readonly oldRebalanceTimeoutMs: number
-      readonly oldSessionTimeoutMs: number
+      /** The member as it was before. */
+      readonly old: GroupMember
     }
-  | { readonly kind: "ended"; readonly token: RequestToken | undefined }
-  /** The group was converted from a KIP-848 group. These responses wait for the entry. */
-  | { readonly kind: "converted"; readonly responses: ReadonlyArray<ResponseAction> }
+  /** The group was deleted, or converted from a KIP-848 group. */
+  | { readonly kind: "ended" | "converted"; readonly responses: ReadonlyArray<ResponseAction> }
+  /** The changed records of a KIP-848 group (consumer/writes.ts). */
+  | { readonly kind: "records" }
 
 export interface Emptied {
   readonly kind: "emptied"
   readonly generation: number
-  /** The LeaveGroup request that emptied the group. It gets its response when the entry is confirmed. */
-  leave: { readonly token: RequestToken; readonly response: LeaveResponse } | undefined
+  /** The response to the LeaveGroup request that emptied the group, if any. */
+  readonly responses: Array<ResponseAction>
 }
 
-type UnconfirmedEntry =
-  | { readonly type: "classic"; readonly group: ClassicGroup; readonly confirmation: Confirmation }
-  /** The records of a KIP-848 group, or its deletion with the responses that wait for it. */
-  | {
-      readonly type: "consumer"
-      readonly group: ConsumerGroup
-      readonly ended: ReadonlyArray<ResponseAction> | undefined
-    }
+interface UnconfirmedEntry {
+  readonly group: Group
+  readonly confirmation: Confirmation
+}
 
 /** The unconfirmed entries of all groups, by id. */
 export class UnconfirmedEntries {
@@ -113,13 +111,6 @@ export const joinDefaults: JoinResponse = {
   members: []
 }
 
-const syncDefaults: SyncResponse = {
-  errorCode: errorCodes.NONE,
-  protocolType: null,
-  protocolName: null,
-  assignment: NO_BYTES
-}
-
 export class GroupEvent {
   readonly nowMs: number
   readonly settings: GroupSettings
@@ -134,17 +125,17 @@ export class GroupEvent {
     this.unconfirmed = unconfirmed
   }
 
+  /** Sends responses that have waited for a log entry, or replaces them with its error. */
+  respond(responses: ReadonlyArray<ResponseAction>, errorCode: number): void {
+    for (const each of responses) this.actions.push(errorCode === errorCodes.NONE ? each : failed(each, errorCode))
+  }
+
   refuseJoin(token: RequestToken, errorCode: number, memberId: string): void {
     this.join(token, joinRefusal(errorCode, memberId))
   }
 
   join(token: RequestToken, response: JoinResponse): void {
     this.actions.push({ kind: "joinResponse", token, response })
-  }
-
-  /** Responds to the member's JoinGroup with the current generation. The leader also gets the list of members. */
-  respondToJoin(group: ClassicGroup, member: GroupMember): void {
-    this.endJoin(group, member, joinOfGeneration(group, member.memberId, group.isLeader(member.memberId)))
   }
 
   /** Responds to the member's waiting JoinGroup, if it has one. */
@@ -157,6 +148,14 @@ export class GroupEvent {
 
   failJoin(group: ClassicGroup, member: GroupMember, errorCode: number, memberId = ""): void {
     this.endJoin(group, member, joinRefusal(errorCode, memberId))
+  }
+
+  /** Fails all waiting JoinGroup and SyncGroup requests. */
+  failMembers(group: ClassicGroup, errorCode: number): void {
+    for (const member of group.members.values()) {
+      this.failJoin(group, member, errorCode, member.memberId)
+      this.endSync(member, { errorCode })
+    }
   }
 
   /**
@@ -174,7 +173,7 @@ export class GroupEvent {
   }
 
   sync(token: RequestToken, response: Partial<SyncResponse>): void {
-    this.actions.push({ kind: "syncResponse", token, response: { ...syncDefaults, ...response } })
+    this.actions.push({ kind: "syncResponse", token, response: { ...syncRefusal(errorCodes.NONE), ...response } })
   }
 
   /** Responds to the member's waiting SyncGroup. Returns whether it had one. */
@@ -194,7 +193,7 @@ export class GroupEvent {
     this.actions.push({ kind: "leaveResponse", token, response })
   }
 
-  refuseConsumer(token: RequestToken, errorCode: number, message: string): void {
+  refuseConsumer(token: RequestToken, { errorCode, message }: Problem): void {
     this.actions.push({ kind: "consumerHeartbeatResponse", token, response: heartbeatRefusal(errorCode, message) })
   }
 
@@ -202,33 +201,18 @@ export class GroupEvent {
     this.actions.push({ kind: "deleteResponse", token, errorCode })
   }
 
-  persist(group: ClassicGroup, snapshot: GroupSnapshot | undefined, confirmation: Confirmation): void {
-    const { groupId, leftovers } = group
-    const ends = snapshot === undefined
-    const records = ends ? [] : [[CLASSIC_GROUP_KEY, encodeGroupSnapshot(snapshot)] as const]
-    // Register the entry only after encoding. If encoding threw, the entry would never be confirmed.
-    const id = this.unconfirmed.add({ type: "classic", group, confirmation })
-    this.actions.push({
-      kind: "persist",
-      id,
-      groupId,
-      records: ends ? records : [...records, ...leftovers.map((key) => [key, undefined] as const)],
-      ends
-    })
+  persist(group: ClassicGroup, snapshot: GroupSnapshot, confirmation: Confirmation): void {
+    const removed = group.leftovers.map((key) => [key, undefined] as const)
+    this.write(group, [[CLASSIC_GROUP_KEY, encodeGroupSnapshot(snapshot)], ...removed], confirmation)
   }
 
-  /** Like `persist`, but writes the records of a KIP-848 group. */
-  write(group: ConsumerGroup, records: GroupRecords): void {
-    const id = this.unconfirmed.add({ type: "consumer", group, ended: undefined })
-    this.actions.push({ kind: "persist", id, groupId: group.groupId, records, ends: false })
+  /** The records are already encoded, because an entry whose encoding throws would never be confirmed. */
+  write(group: Group, records: GroupRecords, confirmation: Confirmation): void {
+    const id = this.unconfirmed.add({ group, confirmation })
+    this.actions.push({ kind: "persist", id, groupId: group.groupId, records, ends: confirmation.kind === "ended" })
   }
 
-  writeEnd(group: ConsumerGroup, responses: ReadonlyArray<ResponseAction>): void {
-    const id = this.unconfirmed.add({ type: "consumer", group, ended: responses })
-    this.actions.push({ kind: "persist", id, groupId: group.groupId, records: [], ends: true })
-  }
-
-  rebalancing(group: ClassicGroup | ConsumerGroup, reason: string): void {
+  rebalancing(group: Group, reason: string): void {
     const { groupId } = group
     const generation = group.type === "classic" ? group.generation : group.epoch
     this.actions.push({ kind: "rebalancing", groupId, generation, reason })
@@ -240,7 +224,7 @@ export class GroupEvent {
   }
 
   /** Schedules the next `wake` if its time has changed. */
-  schedule(group: ClassicGroup | ConsumerGroup): void {
+  schedule(group: Group): void {
     if (group.wakeMs === group.scheduledMs || group.wakeMs === Infinity) return
     group.scheduledMs = group.wakeMs
     this.actions.push({ kind: "schedule", groupId: group.groupId, atMs: group.wakeMs })
@@ -259,7 +243,12 @@ export const joinOfGeneration = (group: ClassicGroup, memberId: string, withMemb
   members: withMembers ? group.joinedMembers() : []
 })
 
-export const syncRefusal = (errorCode: number): SyncResponse => ({ ...syncDefaults, errorCode })
+export const syncRefusal = (errorCode: number): SyncResponse => ({
+  errorCode,
+  protocolType: null,
+  protocolName: null,
+  assignment: NO_BYTES
+})
 
 export const joinRefusal = (errorCode: number, memberId: string): JoinResponse => ({
   ...joinDefaults,
@@ -275,3 +264,19 @@ export const heartbeatRefusal = (errorCode: number, errorMessage: string | null)
   heartbeatIntervalMs: 0,
   assignment: null
 })
+
+const failed = (action: ResponseAction, errorCode: number): ResponseAction => {
+  switch (action.kind) {
+    case "consumerHeartbeatResponse":
+      return { ...action, response: heartbeatRefusal(errorCode, null) }
+    case "joinResponse":
+      return { ...action, response: joinRefusal(errorCode, action.response.memberId) }
+    case "syncResponse":
+      return { ...action, response: syncRefusal(errorCode) }
+    case "leaveResponse":
+      return { ...action, response: { errorCode, members: [] } }
+    case "heartbeatResponse":
+    case "deleteResponse":
+      return { ...action, errorCode }
+  }
+}

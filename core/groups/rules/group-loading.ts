@@ -3,15 +3,17 @@ import { type ClassicGroup } from "./classic-group.ts"
 import { type ConsumerGroup } from "./consumer/consumer-group.ts"
 import { decodeRecords } from "./consumer/consumer-records.ts"
 import { type GroupEvent } from "./group-event.ts"
-import { loadedMember } from "./group-member.ts"
+import { newMember } from "./group-member.ts"
 import { type GroupSnapshot } from "./group-types.ts"
 import { prepareRebalance } from "./rebalance.ts"
 
 export const loadClassicGroup = (event: GroupEvent, group: ClassicGroup, snapshot: GroupSnapshot): void => {
   for (const member of snapshot.members) {
-    const loaded = loadedMember(member, snapshot.protocolType ?? "", snapshot.protocol ?? "", event.nowMs)
+    // A snapshot contains only the selected protocol.
+    const protocols = [{ name: snapshot.protocol ?? "", metadata: member.subscription }]
+    const loaded = { ...newMember(member, snapshot.protocolType ?? "", protocols), assignment: member.assignment }
     group.add(loaded)
-    group.wakeBy(loaded.sessionEndsMs)
+    event.renewSession(group, loaded)
   }
   group.generation = snapshot.generation
   group.protocolType = snapshot.protocolType

@@ -1,19 +1,19 @@
 /**
  * One member of a classic group [pure]. Byte fields are copies, because the memory of requests is reused.
  */
-import { type JoinRequest, type MemberProtocol, type MemberSnapshot, type RequestToken } from "./group-types.ts"
+import {
+  type MemberProtocol,
+  type RequestToken,
+  type MemberClient,
+  type MemberTimeouts,
+  type MemberDetails
+} from "./group-types.ts"
 import { groupLimits } from "./limits.ts"
 
 export const NO_BYTES = new Uint8Array(0)
 
-export interface GroupMember {
-  readonly memberId: string
-  readonly instanceId: string | null
-  readonly clientId: string
-  readonly clientHost: string
+export interface GroupMember extends MemberClient, MemberTimeouts {
   readonly protocolType: string
-  rebalanceTimeoutMs: number
-  sessionTimeoutMs: number
   /** The protocols in the member's order of preference, without duplicate names. */
   protocols: ReadonlyArray<MemberProtocol>
   assignment: Uint8Array
@@ -31,6 +31,9 @@ export interface GroupMember {
   sessionEndsMs: number
 }
 
+/** What a member may change when it rejoins. */
+export type MemberChange = MemberTimeouts & Pick<GroupMember, "protocols">
+
 /**
  * Copies the protocols and their metadata (`Buffer.slice` would not copy). If a name appears twice, its first
  * occurrence is used.
@@ -46,42 +49,25 @@ export const protocolsOf = (given: ReadonlyArray<MemberProtocol>): ReadonlyArray
   return protocols
 }
 
-export const newMember = (request: JoinRequest, memberId: string, token: RequestToken): GroupMember => ({
-  memberId,
-  instanceId: request.instanceId,
-  clientId: request.clientId,
-  clientHost: request.clientHost,
-  protocolType: request.protocolType,
-  rebalanceTimeoutMs: request.rebalanceTimeoutMs,
-  sessionTimeoutMs: request.sessionTimeoutMs,
-  protocols: protocolsOf(request.protocols),
-  assignment: NO_BYTES,
-  joinToken: token,
-  syncToken: undefined,
-  isNew: true,
-  sessionEndsMs: 0
-})
+export const detailsOf = (member: MemberDetails): MemberDetails => {
+  const { memberId, instanceId, clientId, clientHost, rebalanceTimeoutMs, sessionTimeoutMs } = member
+  return { memberId, instanceId, clientId, clientHost, rebalanceTimeoutMs, sessionTimeoutMs }
+}
 
-/** Restores a member from a snapshot, which contains only the selected protocol. */
-export const loadedMember = (
-  snapshot: MemberSnapshot,
+/** Returns a member without an assignment or a waiting request. The caller must start its session. */
+export const newMember = (
+  details: MemberDetails,
   protocolType: string,
-  protocol: string,
-  nowMs: number
+  protocols: ReadonlyArray<MemberProtocol>
 ): GroupMember => ({
-  memberId: snapshot.memberId,
-  instanceId: snapshot.instanceId,
-  clientId: snapshot.clientId,
-  clientHost: snapshot.clientHost,
+  ...detailsOf(details),
   protocolType,
-  rebalanceTimeoutMs: snapshot.rebalanceTimeoutMs,
-  sessionTimeoutMs: snapshot.sessionTimeoutMs,
-  protocols: [{ name: protocol, metadata: snapshot.subscription }],
-  assignment: snapshot.assignment,
+  protocols,
+  assignment: NO_BYTES,
   joinToken: undefined,
   syncToken: undefined,
   isNew: false,
-  sessionEndsMs: nowMs + snapshot.sessionTimeoutMs
+  sessionEndsMs: 0
 })
 
 /** Returns undefined if the member does not support the protocol. */
@@ -100,10 +86,6 @@ export const hasProtocols = (
     ({ name, metadata }, index) => protocols[index]!.name === name && isSameBytes(metadata, protocols[index]!.metadata)
   )
 
-/** Returns the member's most preferred protocol among those that all members support. */
-export const voteOf = (member: GroupMember, candidates: ReadonlySet<string>): string | undefined =>
-  member.protocols.find(({ name }) => candidates.has(name))?.name
-
 /**
  * Whether the member counts as alive without heartbeats. A member cannot send heartbeats while it waits for a JoinGroup
  * or SyncGroup response, so it counts as alive, unless it is new.
@@ -120,9 +102,7 @@ export const protocolBytes = (protocols: ReadonlyArray<MemberProtocol>): number 
 }
 
 /** Estimates the memory of a member without its protocols and assignment, in bytes. */
-export const identityBytes = (
-  member: Pick<GroupMember, "memberId" | "instanceId" | "clientId" | "clientHost">
-): number =>
+export const identityBytes = (member: MemberClient): number =>
   groupLimits.groupMemberBytes +
   2 * (member.memberId.length + (member.instanceId?.length ?? 0) + member.clientId.length + member.clientHost.length)
 

@@ -22,18 +22,29 @@ export interface MemberProtocol {
   readonly metadata: Uint8Array
 }
 
-export interface JoinRequest {
+export interface MemberName {
+  /** Empty in a request if the client is not a member yet, or if an administrator names the member by its instance id. */
+  readonly memberId: string
+  readonly instanceId: string | null
+}
+
+export interface MemberClient extends MemberName {
+  readonly clientId: string
+  readonly clientHost: string
+}
+
+export interface MemberTimeouts {
+  /** JoinGroup v0 has no such field, so the caller passes the session timeout. */
+  rebalanceTimeoutMs: number
+  sessionTimeoutMs: number
+}
+
+export type MemberDetails = MemberClient & Readonly<MemberTimeouts>
+
+export interface JoinRequest extends MemberDetails {
   readonly groupId: string
   /** The API version. From v4 on a member id is issued first (KIP-394), and v9 adds `skipAssignment` (KIP-814). */
   readonly version: number
-  /** Empty if the client is not a member yet. */
-  readonly memberId: string
-  readonly instanceId: string | null
-  readonly clientId: string
-  readonly clientHost: string
-  readonly sessionTimeoutMs: number
-  /** Version 0 has no such field, so the caller passes the session timeout. */
-  readonly rebalanceTimeoutMs: number
   readonly protocolType: string
   /** The protocols in the member's order of preference. */
   readonly protocols: ReadonlyArray<MemberProtocol>
@@ -42,9 +53,7 @@ export interface JoinRequest {
   readonly freshId: string
 }
 
-export interface JoinedMember {
-  readonly memberId: string
-  readonly instanceId: string | null
+export interface JoinedMember extends MemberName {
   readonly metadata: Uint8Array
 }
 
@@ -61,13 +70,9 @@ export interface JoinResponse {
   readonly members: ReadonlyArray<JoinedMember>
 }
 
-export interface SyncRequest {
-  readonly groupId: string
+export interface SyncRequest extends HeartbeatRequest {
   /** The API version. From v5 on, the protocol type and name are required (KIP-559). */
   readonly version: number
-  readonly generationId: number
-  readonly memberId: string
-  readonly instanceId: string | null
   readonly protocolType: string | null
   readonly protocolName: string | null
   /** Only the leader sends assignments. */
@@ -81,30 +86,15 @@ export interface SyncResponse {
   readonly assignment: Uint8Array
 }
 
-export interface HeartbeatRequest {
+export interface HeartbeatRequest extends MemberName {
   readonly groupId: string
   readonly generationId: number
-  readonly memberId: string
-  readonly instanceId: string | null
-}
-
-export interface LeavingMember {
-  /** Empty if an administrator identifies the member by its instance id. */
-  readonly memberId: string
-  readonly instanceId: string | null
-  readonly reason: string | null
 }
 
 export interface LeaveRequest {
   readonly groupId: string
   /** Versions 0-2 have exactly one member. */
-  readonly members: ReadonlyArray<LeavingMember>
-}
-
-export interface LeftMember {
-  readonly memberId: string
-  readonly instanceId: string | null
-  readonly errorCode: number
+  readonly members: ReadonlyArray<MemberName & { readonly reason: string | null }>
 }
 
 export interface LeaveResponse {
@@ -113,16 +103,12 @@ export interface LeaveResponse {
    * their single member.
    */
   readonly errorCode: number
-  readonly members: ReadonlyArray<LeftMember>
+  readonly members: ReadonlyArray<MemberName & { readonly errorCode: number }>
 }
 
-export interface OffsetCommitClaim {
-  readonly groupId: string
+export interface OffsetCommitClaim extends HeartbeatRequest {
   /** The API's version. */
   readonly version: number
-  readonly memberId: string
-  readonly instanceId: string | null
-  readonly generationId: number
   /** True for TxnOffsetCommit. */
   readonly isTransactional?: boolean
   /**
@@ -132,13 +118,7 @@ export interface OffsetCommitClaim {
   readonly partitions: ReadonlyArray<{ readonly topicId: Uuid; readonly partition: number }>
 }
 
-export interface MemberSnapshot {
-  readonly memberId: string
-  readonly instanceId: string | null
-  readonly clientId: string
-  readonly clientHost: string
-  readonly rebalanceTimeoutMs: number
-  readonly sessionTimeoutMs: number
+export interface MemberSnapshot extends MemberDetails {
   /** The member's metadata for the group's protocol. As in Kafka, metadata for other protocols is not stored. */
   readonly subscription: Uint8Array
   readonly assignment: Uint8Array
@@ -188,6 +168,8 @@ export type GroupAction =
   /** This action is only for logs and metrics. */
   | { readonly kind: "rebalancing"; readonly groupId: string; readonly generation: number; readonly reason: string }
 
+export type ResponseAction = Extract<GroupAction, { readonly token: RequestToken }>
+
 /** Changes to a group's records in the log. A key without a value is removed. */
 export type GroupRecords = ReadonlyArray<readonly [key: string, value: Uint8Array | undefined]>
 
@@ -210,11 +192,7 @@ export interface GroupSettings {
   readonly isShareGroup?: (groupId: string) => boolean
 }
 
-interface DescribedMember {
-  readonly memberId: string
-  readonly instanceId: string | null
-  readonly clientId: string
-  readonly clientHost: string
+interface DescribedMember extends MemberClient {
   /** Empty unless the group is Stable. */
   readonly metadata: Uint8Array
   readonly assignment: Uint8Array

@@ -6,11 +6,11 @@
  * validateDeleteGroup, offsetExpirationCondition, OffsetMetadataManager.validateOffsetCommit.
  */
 import { errorCodes } from "#core/protocol/error-codes.ts"
-import { type ClassicGroup, CONSUMER_PROTOCOL_TYPE } from "./classic-group.ts"
-import { type ConsumerGroup } from "./consumer/consumer-group.ts"
+import { CONSUMER_PROTOCOL_TYPE } from "./classic-group.ts"
 import { consumerCommitProblem } from "./consumer/consumer-views.ts"
 import { metadataOf, NO_BYTES } from "./group-member.ts"
 import { type DescribedGroup, type ListedGroup, type OffsetCommitClaim } from "./group-types.ts"
+import { type Group } from "./group-event.ts"
 
 /**
  * The first version of DescribeGroups in which an unknown group is an error (KIP-1043). Older versions report it as
@@ -19,8 +19,6 @@ import { type DescribedGroup, type ListedGroup, type OffsetCommitClaim } from ".
 const DESCRIBE_UNKNOWN_VERSION = 6
 /** The first version of OffsetCommit that has GROUP_ID_NOT_FOUND (KIP-848). */
 const COMMIT_UNKNOWN_VERSION = 9
-
-type Group = ClassicGroup | ConsumerGroup
 
 /** Describes a classic group. KIP-848 groups have their own API, and DescribeGroups treats them as unknown. */
 export const describeGroup = (groupId: string, group: Group | undefined, version: number): DescribedGroup => {
@@ -90,9 +88,8 @@ export const commitProblem = (claim: OffsetCommitClaim, group: Group | undefined
   // Administrators and consumers that assign partitions themselves may commit only while there are no members.
   if (generationId < 0 && group.state === "Empty") return errorCodes.NONE
   if (isAnonymous) return errorCodes.UNKNOWN_MEMBER_ID
-  const problem = group.memberProblem(memberId, instanceId)
-  if (problem !== errorCodes.NONE) return problem
-  if (generationId !== group.generation) return errorCodes.ILLEGAL_GENERATION
+  const member = group.findCurrentMember(claim)
+  if (typeof member === "number") return member
   return group.state === "CompletingRebalance" && !isTransactional ? errorCodes.REBALANCE_IN_PROGRESS : errorCodes.NONE
 }
 

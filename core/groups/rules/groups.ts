@@ -11,28 +11,26 @@
 import { assert } from "#core/model/assert.ts"
 import { limits } from "#core/model/limits.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
-import { ClassicGroup, type GroupsUsage } from "./classic-group.ts"
+import { ClassicGroup } from "./classic-group.ts"
 import {
-  heartbeatClassic,
   heartbeatConsumer,
   joinConsumer,
   leaveClassic,
   leaveConsumer,
   type Shard,
-  syncConsumer,
   wakeConsumer
 } from "./consumer/consumer-groups.ts"
-import { type ResponseAction, ConsumerGroup, GROUP_KEY } from "./consumer/consumer-group.ts"
-import { formProblem, type Problem } from "./consumer/consumer-heartbeat.ts"
-import { type ConsumerHeartbeatRequest, type GroupTopics, noTopics } from "./consumer/consumer-types.ts"
+import { ConsumerGroup, GROUP_KEY } from "./consumer/consumer-group.ts"
+import { formProblem } from "./consumer/consumer-heartbeat.ts"
+import { type ConsumerHeartbeatRequest, type GroupTopics } from "./consumer/consumer-types.ts"
 import { upgraded } from "./consumer/migration.ts"
 import { TopicPatterns } from "./consumer/topic-patterns.ts"
-import { endConsumerEvent, failed, failWaiting, writeConfirmed } from "./consumer/writes.ts"
+import { endConsumerEvent, failWaiting, writeConfirmed } from "./consumer/writes.ts"
 import { loadClassicGroup, loadConsumerGroup } from "./group-loading.ts"
 import { protocolBytes } from "./group-member.ts"
 import { CLASSIC_GROUP_KEY, decodeGroupSnapshot } from "./group-record.ts"
 import { assignedConfirmed, handleHeartbeat, leaveGroup, syncGroup } from "./group-requests.ts"
-import { GroupEvent, type Confirmation, UnconfirmedEntries } from "./group-event.ts"
+import { GroupEvent, type Confirmation, UnconfirmedEntries, type Group } from "./group-event.ts"
 import {
   type GroupAction,
   type GroupSettings,
@@ -47,39 +45,31 @@ import { commitProblem, deleteProblem } from "./group-views.ts"
 import { joinGroup, replacedConfirmed } from "./join-group.ts"
 import { groupLimits } from "./limits.ts"
 import { emptiedConfirmed, wakeClassic } from "./rebalance.ts"
+import { type GroupsUsage, type Problem } from "./base-group.ts"
+import { syncAsClassic, heartbeatAsClassic } from "./consumer/classic-members.ts"
 
 const SYNC_PROTOCOL_VERSION = 5
 
-export type GroupActions = ReadonlyArray<GroupAction>
+const TOO_MANY_GROUPS = { errorCode: errorCodes.COORDINATOR_NOT_AVAILABLE, message: "There are too many groups." }
 
-export type Group = ClassicGroup | ConsumerGroup
+export type GroupActions = ReadonlyArray<GroupAction>
 
 export class Groups {
   private readonly settingsNow: () => GroupSettings
   private readonly byId = new Map<string, Group>()
   private readonly unconfirmed = new UnconfirmedEntries()
   private readonly usage: GroupsUsage = { members: 0, bytes: 0 }
-
-  private readonly patterns: TopicPatterns
-  private topicsVersion = 0
   private readonly shard: Shard
 
-  /** `topics` is the topic list of the log state. The caller reports changes to it with `topicsChanged`. */
-  /** `settings` is a function if they can change. */
-  constructor(settings: GroupSettings | (() => GroupSettings), topics: GroupTopics = noTopics) {
+  /**
+   * `settings` is a function if they can change. `topics` is the topic list of the log state. The caller reports changes
+   * to it with `topicsChanged`.
+   */
+  constructor(settings: GroupSettings | (() => GroupSettings), topics: GroupTopics) {
     this.settingsNow = typeof settings === "function" ? settings : () => settings
-    this.patterns = new TopicPatterns(topics)
-    const { patterns } = this
-    const versionOf = (): number => this.topicsVersion
-    const known = {
-      topics,
-      patterns,
-      isFiltered: this.settingsNow().filtersTopics === true,
-      get version() {
-        return versionOf()
-      }
-    }
-    this.shard = { usage: this.usage, known, install: (group) => this.install(group) }
+    const isFiltered = this.settingsNow().filtersTopics === true
+    const known = { topics, patterns: new TopicPatterns(topics), isFiltered, version: 0 }
+    this.shard = { known, install: (group) => this.install(group) }
   }
 
   get size(): number {
@@ -104,27 +94,25 @@ export class Groups {
   join(token: RequestToken, request: JoinRequest, nowMs: number): GroupActions {
     const event = this.event(nowMs)
     const problem = this.joinProblem(request)
-    if (problem !== errorCodes.NONE) {
-      event.refuseJoin(token, problem, request.memberId)
-      return event.actions
-    }
     const known = this.byId.get(request.groupId)
-    if (known?.type === "consumer" && known.members.size > 0) {
+    if (problem !== errorCodes.NONE) event.refuseJoin(token, problem, request.memberId)
+    else if (known?.type === "consumer" && known.members.size > 0)
       joinConsumer(this.shard, event, known, token, request)
-      return event.actions
+    else {
+      const group = known?.type === "classic" ? known : this.createClassic(request.groupId, known)
+      joinGroup({ event, group, token, request })
+      // A new group is written at once, even if its first member never completes the join.
+      if (group !== known) {
+        // Responses that waited for the KIP-848 group's next entry now wait for the classic group's first entry.
+        const confirmation: Confirmation =
+          known?.type === "consumer"
+            ? { kind: "converted", responses: known.waitingForNext.splice(0) }
+            : { kind: "created" }
+        event.persist(group, new ClassicGroup(group.groupId, this.usage).snapshot(), confirmation)
+      }
+      event.schedule(group)
     }
-    const group = known?.type === "classic" ? known : this.createClassic(request.groupId, known)
-    joinGroup({ event, group, usage: this.usage, token, request })
-    // A new group is written at once, even if its first member never completes the join.
-    if (group !== known) {
-      // Responses that waited for the KIP-848 group's next entry now wait for the classic group's first entry.
-      const confirmation: Confirmation =
-        known?.type === "consumer"
-          ? { kind: "converted", responses: known.waitingForNext.splice(0) }
-          : { kind: "created" }
-      event.persist(group, new ClassicGroup(group.groupId, this.usage).snapshot(), confirmation)
-    }
-    return this.end(event, group)
+    return event.actions
   }
 
   sync(token: RequestToken, request: SyncRequest, nowMs: number): GroupActions {
@@ -134,55 +122,39 @@ export class Groups {
       return event.actions
     }
     const group = this.byId.get(request.groupId)
-    if (group === undefined) {
-      const errorCode = request.groupId === "" ? errorCodes.INVALID_GROUP_ID : errorCodes.UNKNOWN_MEMBER_ID
-      event.sync(token, { errorCode })
-      return event.actions
+    if (group === undefined) event.sync(token, { errorCode: errorOfMissingGroup(request) })
+    else if (group.type === "classic") syncGroup(event, group, token, request)
+    else {
+      const response = syncAsClassic(event, group, this.shard.known.topics, request)
+      endConsumerEvent(event, group, [{ kind: "syncResponse", token, response }])
     }
-    if (group.type === "classic") {
-      syncGroup(event, group, this.usage, token, request)
-      return this.end(event, group)
-    }
-    syncConsumer(this.shard, event, group, token, request)
-    return event.actions
+    return this.end(event, group)
   }
 
   heartbeat(token: RequestToken, request: HeartbeatRequest, nowMs: number): GroupActions {
     const event = this.event(nowMs)
     const group = this.byId.get(request.groupId)
-    if (group === undefined) {
-      event.heartbeat(token, request.groupId === "" ? errorCodes.INVALID_GROUP_ID : errorCodes.UNKNOWN_MEMBER_ID)
-      return event.actions
+    if (group === undefined) event.heartbeat(token, errorOfMissingGroup(request))
+    else if (group.type === "classic") event.heartbeat(token, handleHeartbeat(event, group, request))
+    else {
+      const errorCode = heartbeatAsClassic(event, group, request)
+      endConsumerEvent(event, group, [{ kind: "heartbeatResponse", token, errorCode }])
     }
-    if (group.type === "classic") {
-      event.heartbeat(token, handleHeartbeat(event, group, request))
-      return this.end(event, group)
-    }
-    heartbeatClassic(event, group, token, request)
-    return event.actions
+    return this.end(event, group)
   }
 
   leave(token: RequestToken, request: LeaveRequest, nowMs: number): GroupActions {
     const event = this.event(nowMs)
     const group = this.byId.get(request.groupId)
-    if (group?.type === "classic") {
-      leaveGroup(event, group, token, request)
-      return this.end(event, group)
-    }
-    if (group !== undefined) {
-      leaveClassic(this.shard, event, group, token, request)
-      return event.actions
-    }
-    if (request.groupId === "") event.leave(token, { errorCode: errorCodes.INVALID_GROUP_ID, members: [] })
+    if (group?.type === "classic") leaveGroup(event, group, token, request)
+    else if (group !== undefined) leaveClassic(this.shard, event, group, token, request)
+    else if (request.groupId === "") event.leave(token, { errorCode: errorCodes.INVALID_GROUP_ID, members: [] })
     else {
-      const members = request.members.map(({ memberId, instanceId }) => ({
-        memberId,
-        instanceId,
-        errorCode: errorCodes.UNKNOWN_MEMBER_ID
-      }))
+      const errorCode = errorCodes.UNKNOWN_MEMBER_ID
+      const members = request.members.map(({ memberId, instanceId }) => ({ memberId, instanceId, errorCode }))
       event.leave(token, { errorCode: errorCodes.NONE, members })
     }
-    return event.actions
+    return this.end(event, group)
   }
 
   /** Handles ConsumerGroupHeartbeat, which members also use to join and leave. */
@@ -192,7 +164,7 @@ export class Groups {
     const problem =
       formProblem(request, this.settingsNow().consumerGroup(groupId)) ??
       (memberEpoch === 0 && !this.isShareGroup(groupId) ? undefined : this.noConsumerGroup(groupId))
-    if (problem !== undefined) event.refuseConsumer(token, problem.errorCode, problem.message)
+    if (problem !== undefined) event.refuseConsumer(token, problem)
     else if (memberEpoch === 0) this.joinConsumerGroup(event, token, request)
     else {
       const group = this.byId.get(groupId) as ConsumerGroup
@@ -207,8 +179,8 @@ export class Groups {
    * next heartbeat.
    */
   topicsChanged(added: ReadonlyArray<string>): void {
-    this.topicsVersion += 1
-    this.patterns.topicsChanged(added)
+    this.shard.known.version += 1
+    this.shard.known.patterns.topicsChanged(added)
   }
 
   /** Deletes one group for DeleteGroups. The response waits until the entry is confirmed. */
@@ -275,7 +247,7 @@ export class Groups {
       return this.end(event, group)
     }
     if (records.size === 0) return event.actions
-    const group = new ConsumerGroup(groupId, this.usage, this.patterns)
+    const group = new ConsumerGroup(groupId, this.usage, this.shard.known.patterns)
     loadConsumerGroup(event, group, records)
     this.byId.set(groupId, group)
     event.schedule(group)
@@ -289,7 +261,7 @@ export class Groups {
    */
   recreate(groupId: string, recordKeys: Iterable<string>, nowMs: number): GroupActions {
     const event = this.event(nowMs)
-    const group = new ConsumerGroup(groupId, this.usage, this.patterns)
+    const group = new ConsumerGroup(groupId, this.usage, this.shard.known.patterns)
     for (const key of [GROUP_KEY, ...recordKeys]) group.dirty.add(key)
     // `install` also drops any part of the group that the failed `load` left behind.
     this.install(group)
@@ -305,29 +277,12 @@ export class Groups {
     const event = this.event(0)
     const errorCode = errorCodes.NOT_COORDINATOR
     for (const group of this.byId.values()) {
-      if (group.type === "consumer") {
-        failWaiting(event, group, errorCode)
-        continue
-      }
-      for (const member of group.members.values()) {
-        event.failJoin(group, member, errorCode, member.memberId)
-        event.endSync(member, { errorCode })
-      }
+      if (group.type === "consumer") failWaiting(event, group, errorCode)
+      else event.failMembers(group, errorCode)
     }
-    for (const entry of this.unconfirmed.entries()) {
-      if (entry.type === "consumer") {
-        for (const response of entry.ended ?? []) event.actions.push(failed(response, errorCode))
-        failWaiting(event, entry.group, errorCode)
-        continue
-      }
-      const { confirmation } = entry
-      if (confirmation.kind === "converted") {
-        for (const response of confirmation.responses) event.actions.push(failed(response, errorCode))
-      }
-      if (confirmation.kind === "ended" && confirmation.token !== undefined) event.delete(confirmation.token, errorCode)
-      if (confirmation.kind === "emptied" && confirmation.leave !== undefined) {
-        event.leave(confirmation.leave.token, { errorCode, members: [] })
-      }
+    for (const { group, confirmation } of this.unconfirmed.entries()) {
+      if ("responses" in confirmation) event.respond(confirmation.responses, errorCode)
+      if (group.type === "consumer") failWaiting(event, group, errorCode)
     }
     this.unconfirmed.clear()
     this.byId.clear()
@@ -351,15 +306,18 @@ export class Groups {
     const entry = this.unconfirmed.take(id)
     // `unload` has already responded to the requests that waited for this entry.
     if (entry === undefined) return event.actions
-    if (entry.type === "consumer") {
-      if (entry.ended !== undefined) this.consumerEnded(event, entry.group, entry.ended, errorCode)
-      else writeConfirmed(event, entry.group, errorCode)
-      if (!entry.group.isDead) endConsumerEvent(event, entry.group)
-      return event.actions
+    const { group, confirmation } = entry
+    if ("responses" in confirmation) event.respond(confirmation.responses, errorCode)
+    if (confirmation.kind === "ended" && errorCode !== errorCodes.NONE && !this.byId.has(group.groupId)) {
+      group.revive()
+      this.byId.set(group.groupId, group)
     }
-    if (errorCode === errorCodes.NONE) entry.group.leftovers = []
-    this.applyConfirmation(event, entry.group, entry.confirmation, errorCode)
-    return this.end(event, entry.group)
+    if (group.type === "classic") this.classicConfirmed(event, group, confirmation, errorCode)
+    else {
+      if (confirmation.kind === "records") writeConfirmed(event, group, errorCode)
+      if (!group.isDead) endConsumerEvent(event, group)
+    }
+    return this.end(event, group)
   }
 
   /** Handles the group's expired deadlines. If it is called too early, it schedules another call. */
@@ -367,11 +325,8 @@ export class Groups {
     const event = this.event(nowMs)
     const group = this.byId.get(groupId)
     if (group === undefined || nowMs < group.wakeMs) return event.actions
-    if (group.type === "consumer") {
-      wakeConsumer(this.shard, event, group)
-      return event.actions
-    }
-    wakeClassic(event, group)
+    if (group.type === "consumer") wakeConsumer(this.shard, event, group)
+    else wakeClassic(event, group)
     return this.end(event, group)
   }
 
@@ -379,8 +334,9 @@ export class Groups {
     return new GroupEvent(nowMs, this.settingsNow(), this.unconfirmed)
   }
 
-  private end(event: GroupEvent, group: ClassicGroup): GroupActions {
-    if (group.state !== "Dead") event.schedule(group)
+  /** Ends the event of a classic group. The functions of KIP-848 groups end their events themselves. */
+  private end(event: GroupEvent, group: Group | undefined): GroupActions {
+    if (group?.type === "classic" && group.state !== "Dead") event.schedule(group)
     return event.actions
   }
 
@@ -418,17 +374,12 @@ export class Groups {
     const { groupId } = request
     const before = this.byId.get(groupId)
     if (before?.type === "consumer") return void heartbeatConsumer(this.shard, event, before, token, request)
-    const hasSpace = before !== undefined || this.hasSpace
-    if (!hasSpace)
-      return event.refuseConsumer(token, errorCodes.COORDINATOR_NOT_AVAILABLE, "There are too many groups.")
+    if (before === undefined && !this.hasSpace) return event.refuseConsumer(token, TOO_MANY_GROUPS)
     const group = this.consumerGroupOf(event, groupId, before)
-    if ("errorCode" in group) return event.refuseConsumer(token, group.errorCode, group.message)
+    if ("errorCode" in group) return event.refuseConsumer(token, group)
     group.hasOffsets = before?.hasOffsets ?? false
     if (!heartbeatConsumer(this.shard, event, group, token, request)) return group.release()
-    for (const member of before?.members.values() ?? []) {
-      event.failJoin(before!, member, errorCodes.REBALANCE_IN_PROGRESS, member.memberId)
-      event.endSync(member, { errorCode: errorCodes.REBALANCE_IN_PROGRESS })
-    }
+    if (before !== undefined) event.failMembers(before, errorCodes.REBALANCE_IN_PROGRESS)
     this.install(group)
   }
 
@@ -440,9 +391,9 @@ export class Groups {
   ): ConsumerGroup | Problem {
     if (before !== undefined && before.state !== "Empty") {
       const settings = this.settingsNow().consumerGroup(groupId)
-      return upgraded(before, this.usage, this.shard.known, settings, event.nowMs)
+      return upgraded(before, this.shard.known, settings, event.nowMs)
     }
-    const group = new ConsumerGroup(groupId, this.usage, this.patterns)
+    const group = new ConsumerGroup(groupId, this.usage, this.shard.known.patterns)
     // The deletion of an earlier group with this name may not have reached the log, so always remove that group's
     // records.
     group.dirty.add(CLASSIC_GROUP_KEY).add(GROUP_KEY)
@@ -472,28 +423,23 @@ export class Groups {
   /** Removes the group at once. It is restored if the deletion cannot be written. */
   private endGroup(event: GroupEvent, group: Group, token: RequestToken | undefined): void {
     this.drop(group)
-    if (group.type === "consumer") {
-      const responses = group.waitingForNext
-      group.waitingForNext = []
-      const deleted =
-        token === undefined ? [] : [{ kind: "deleteResponse", token, errorCode: errorCodes.NONE } as const]
-      return event.writeEnd(group, [...responses, ...deleted])
-    }
-    event.persist(group, undefined, { kind: "ended", token })
+    const responses = group.type === "consumer" ? group.waitingForNext.splice(0) : []
+    if (token !== undefined) responses.push({ kind: "deleteResponse", token, errorCode: errorCodes.NONE })
+    event.write(group, [], { kind: "ended", responses })
   }
 
   private drop(group: Group): void {
-    if (group.type === "classic") group.transitionTo("Dead")
     group.release()
     this.byId.delete(group.groupId)
   }
 
-  private applyConfirmation(
+  private classicConfirmed(
     event: GroupEvent,
     group: ClassicGroup,
     confirmation: Confirmation,
     errorCode: number
   ): void {
+    if (errorCode === errorCodes.NONE) group.leftovers = []
     switch (confirmation.kind) {
       case "created":
         return this.createdConfirmed(event, group, errorCode)
@@ -504,12 +450,6 @@ export class Groups {
         return emptiedConfirmed(event, group, confirmation, errorCode)
       case "replaced":
         return replacedConfirmed(event, group, confirmation, errorCode)
-      case "ended":
-        return this.endedConfirmed(event, group, confirmation.token, errorCode)
-      case "converted":
-        for (const response of confirmation.responses) {
-          event.actions.push(errorCode === errorCodes.NONE ? response : failed(response, errorCode))
-        }
     }
   }
 
@@ -524,33 +464,7 @@ export class Groups {
     for (const member of group.members.values()) event.failJoin(group, member, errorCode)
     this.drop(group)
   }
-
-  private consumerEnded(
-    event: GroupEvent,
-    group: ConsumerGroup,
-    responses: ReadonlyArray<ResponseAction>,
-    errorCode: number
-  ): void {
-    if (errorCode === errorCodes.NONE) return void event.actions.push(...responses)
-    for (const response of responses) event.actions.push(failed(response, errorCode))
-    if (this.byId.has(group.groupId)) return
-    group.revive()
-    this.byId.set(group.groupId, group)
-  }
-
-  private endedConfirmed(
-    event: GroupEvent,
-    group: ClassicGroup,
-    token: RequestToken | undefined,
-    errorCode: number
-  ): void {
-    if (errorCode !== errorCodes.NONE && !this.byId.has(group.groupId)) {
-      group.revive()
-      group.occupy()
-      this.byId.set(group.groupId, group)
-      group.wakeMs = group.nextDeadlineMs()
-      group.scheduledMs = Infinity
-    }
-    if (token !== undefined) event.delete(token, errorCode)
-  }
 }
+
+const errorOfMissingGroup = ({ groupId }: HeartbeatRequest): number =>
+  groupId === "" ? errorCodes.INVALID_GROUP_ID : errorCodes.UNKNOWN_MEMBER_ID

@@ -5,30 +5,21 @@
  * `Groups` has already validated the request, and the group exists. Kafka: classicGroupJoinToClassicGroup and what it
  * calls.
  */
-import { limits } from "#core/model/limits.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
-import { type ClassicGroup, type GroupsUsage } from "./classic-group.ts"
-import {
-  type GroupMember,
-  hasProtocols,
-  identityBytes,
-  newMember,
-  NO_BYTES,
-  protocolBytes,
-  protocolsOf
-} from "./group-member.ts"
-import { type GroupEvent, joinOfGeneration, joinRefusal, type Confirmation } from "./group-event.ts"
-import { type JoinRequest, type MemberProtocol, type RequestToken } from "./group-types.ts"
+import { type ClassicGroup } from "./classic-group.ts"
+import { type GroupMember, hasProtocols, identityBytes, newMember, protocolBytes, protocolsOf } from "./group-member.ts"
+import { type GroupEvent, joinOfGeneration, type Confirmation } from "./group-event.ts"
+import { type JoinRequest, type RequestToken } from "./group-types.ts"
 import { groupLimits } from "./limits.ts"
 import { maybeCompleteJoin, prepareRebalance, rebalanceOrCompleteJoin, removeMember } from "./rebalance.ts"
+import { type Problem } from "./base-group.ts"
 
-const MEMBER_ID_FIRST_VERSION = 4
+export const MEMBER_ID_FIRST_VERSION = 4
 const SKIP_ASSIGNMENT_VERSION = 9
 
 interface Join {
   readonly event: GroupEvent
   readonly group: ClassicGroup
-  readonly usage: GroupsUsage
   readonly token: RequestToken
   readonly request: JoinRequest
 }
@@ -39,14 +30,14 @@ export const joinGroup = (join: Join): void => {
   if (!isAccepted(join)) {
     const member = group.members.get(memberId)
     if (member !== undefined) removeMember(event, group, member)
-    else group.remove(memberId)
+    else group.removePending(memberId)
     return event.refuseJoin(token, errorCodes.GROUP_MAX_SIZE_REACHED, "")
   }
   if (!group.supports(request.protocolType, request.protocols)) {
     return event.refuseJoin(token, errorCodes.INCONSISTENT_GROUP_PROTOCOL, memberId)
   }
   const problem = findLimitProblem(join)
-  if (problem !== errorCodes.NONE) return event.refuseJoin(token, problem, memberId)
+  if (problem !== undefined) return event.refuseJoin(token, problem.errorCode, memberId)
   if (memberId === "") joinAsNewMember(join)
   else joinKnown(join)
 }
@@ -66,23 +57,12 @@ const isAccepted = ({ event, group, request }: Join): boolean => {
   return member !== undefined || group.members.size < maxSize
 }
 
-/**
- * Checks Meridian's own limits, which Kafka does not have. An oversized group gets a permanent error. If the limits for
- * all groups together are exceeded, the error is retriable.
- */
-const findLimitProblem = ({ group, usage, request }: Join): number => {
-  const { memberId, instanceId } = request
-  const known = instanceId !== null && memberId === "" ? group.memberOfInstance(instanceId) : memberId
-  const member = group.members.get(known ?? "")
-  const added = protocolBytes(request.protocols) - (member === undefined ? 0 : protocolBytes(member.protocols))
-  const isNew = member === undefined
-  const more = added + (isNew ? identityBytes({ ...request, memberId: memberId + request.clientId }) : 0)
-  if (isNew && group.members.size >= limits.groupMembersMax) return errorCodes.GROUP_MAX_SIZE_REACHED
-  if (more > 0 && group.bytes + more > limits.groupBytesMax) return errorCodes.GROUP_MAX_SIZE_REACHED
-  if (isNew && usage.members >= groupLimits.groupMembersOfAllMax) return errorCodes.COORDINATOR_NOT_AVAILABLE
-  return more > 0 && usage.bytes + more > groupLimits.groupsBytesMax
-    ? errorCodes.COORDINATOR_NOT_AVAILABLE
-    : errorCodes.NONE
+const findLimitProblem = ({ group, request }: Join): Problem | undefined => {
+  const { memberId, instanceId, clientId } = request
+  const member = memberId === "" ? group.memberOfInstance(instanceId) : group.members.get(memberId)
+  const bytes = protocolBytes(request.protocols)
+  if (member !== undefined) return group.limitProblem(false, bytes - protocolBytes(member.protocols))
+  return group.limitProblem(true, bytes + identityBytes({ ...request, memberId: memberId + clientId }))
 }
 
 const joinAsNewMember = (join: Join): void => {
@@ -90,7 +70,7 @@ const joinAsNewMember = (join: Join): void => {
   const { instanceId, clientId, freshId } = request
   const memberId = `${instanceId ?? clientId}-${freshId}`
   if (instanceId !== null) {
-    const old = group.members.get(group.memberOfInstance(instanceId) ?? "")
+    const old = group.memberOfInstance(instanceId)
     return old === undefined ? addMember(join, memberId) : replaceStatic(join, old, memberId)
   }
   if (request.version < MEMBER_ID_FIRST_VERSION) return addMember(join, memberId)
@@ -113,7 +93,8 @@ const addMember = (join: Join, memberId: string): void => {
   const { event, group, request, token } = join
   // A new member extends the initial delay.
   if (group.state === "PreparingRebalance" && group.previousState === "Empty") group.hasNewMember = true
-  const member = newMember(request, memberId, token)
+  const joining = newMember({ ...request, memberId }, request.protocolType, protocolsOf(request.protocols))
+  const member = { ...joining, joinToken: token, isNew: true }
   group.add(member)
   event.renewSession(group, member, groupLimits.groupNewMemberJoinMs)
   rebalanceOrCompleteJoin(event, group, `adding new member ${memberId}; client reason: ${reasonOf(join)}`)
@@ -128,9 +109,8 @@ const joinKnown = (join: Join): void => {
     if (instanceId !== null) return event.refuseJoin(token, errorCodes.UNKNOWN_SERVER_ERROR, "")
     return addMember(join, memberId)
   }
-  const problem = group.memberProblem(memberId, instanceId)
-  if (problem !== errorCodes.NONE) return event.join(token, joinRefusal(problem, memberId))
-  const member = group.members.get(memberId)!
+  const member = group.findMember(request)
+  if (typeof member === "number") return event.refuseJoin(token, member, memberId)
   const isSame = hasProtocols(member, request.protocols)
   if (group.state === "CompletingRebalance" && isSame) {
     // The response to the member's first JoinGroup may have been lost.
@@ -147,17 +127,11 @@ const joinKnown = (join: Join): void => {
 }
 
 const update = ({ event, group, token, request }: Join, member: GroupMember): void => {
-  group.update(member, {
-    protocols: keptProtocols(member, request.protocols),
-    rebalanceTimeoutMs: request.rebalanceTimeoutMs,
-    sessionTimeoutMs: request.sessionTimeoutMs
-  })
+  // Unchanged protocols are not copied again.
+  const protocols = hasProtocols(member, request.protocols) ? member.protocols : protocolsOf(request.protocols)
+  group.update(member, { ...request, protocols })
   event.waitForJoin(group, member, token)
 }
-
-/** Unchanged protocols are not copied again. */
-const keptProtocols = (member: GroupMember, given: ReadonlyArray<MemberProtocol>): ReadonlyArray<MemberProtocol> =>
-  hasProtocols(member, given) ? member.protocols : protocolsOf(given)
 
 /** A static member that joins without a member id is a new process of that instance. The old member id is fenced. */
 const replaceStatic = (join: Join, old: GroupMember, memberId: string): void => {
@@ -165,19 +139,16 @@ const replaceStatic = (join: Join, old: GroupMember, memberId: string): void => 
   if (group.state === "Stable" && group.unconfirmed >= groupLimits.groupEntriesUnconfirmed) {
     return event.refuseJoin(token, errorCodes.COORDINATOR_NOT_AVAILABLE, "")
   }
-  event.endJoin(group, old, joinRefusal(errorCodes.FENCED_INSTANCE_ID, old.memberId))
-  event.endSync(old, { errorCode: errorCodes.FENCED_INSTANCE_ID, assignment: NO_BYTES })
+  event.failJoin(group, old, errorCodes.FENCED_INSTANCE_ID, old.memberId)
+  event.endSync(old, { errorCode: errorCodes.FENCED_INSTANCE_ID })
   const replaced: Confirmation = {
     kind: "replaced",
     generation: group.generation,
     memberId,
     token,
     version: request.version,
-    oldMemberId: old.memberId,
     oldLeader: group.leader,
-    oldProtocols: old.protocols,
-    oldRebalanceTimeoutMs: old.rebalanceTimeoutMs,
-    oldSessionTimeoutMs: old.sessionTimeoutMs
+    old
   }
   const member = group.replace(old, memberId)
   event.renewSession(group, member)
@@ -193,8 +164,6 @@ const replaceStatic = (join: Join, old: GroupMember, memberId: string): void => 
   maybeCompleteJoin(event, group)
 }
 
-type Replaced = Extract<Confirmation, { kind: "replaced" }>
-
 /**
  * Called when a static member's new id is in the log, or could not be written. On failure the old id is restored. If a
  * rebalance has started in the meantime, this function does nothing. The member's JoinGroup then waits for the
@@ -203,7 +172,7 @@ type Replaced = Extract<Confirmation, { kind: "replaced" }>
 export const replacedConfirmed = (
   event: GroupEvent,
   group: ClassicGroup,
-  replaced: Replaced,
+  replaced: Extract<Confirmation, { kind: "replaced" }>,
   errorCode: number
 ): void => {
   const member = group.members.get(replaced.memberId)
@@ -226,12 +195,8 @@ export const replacedConfirmed = (
     errorCode,
     leader: replaced.oldLeader ?? ""
   })
-  group.update(member, {
-    protocols: replaced.oldProtocols,
-    rebalanceTimeoutMs: replaced.oldRebalanceTimeoutMs,
-    sessionTimeoutMs: replaced.oldSessionTimeoutMs
-  })
+  group.update(member, replaced.old)
   event.endSync(member, { errorCode: errorCodes.FENCED_INSTANCE_ID })
-  const old = group.replace(member, replaced.oldMemberId)
+  const old = group.replace(member, replaced.old.memberId)
   event.renewSession(group, old)
 }

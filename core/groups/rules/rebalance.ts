@@ -8,63 +8,35 @@
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import { type ClassicGroup } from "./classic-group.ts"
 import { type GroupMember, isAlive, NO_BYTES } from "./group-member.ts"
-import { type Emptied, type GroupEvent } from "./group-event.ts"
+import { type Emptied, type GroupEvent, joinOfGeneration } from "./group-event.ts"
 import { groupLimits } from "./limits.ts"
 
-/** Handles expired deadlines in time order. */
+/** Handles expired deadlines in time order. Each handler checks its deadline again, because an earlier one may have changed it. */
 export const wakeClassic = (event: GroupEvent, group: ClassicGroup): void => {
-  for (const { fire } of listDueTimers(event, group).toSorted((a, b) => a.atMs - b.atMs)) fire()
-  group.wakeMs = group.nextDeadlineMs()
-  group.scheduledMs = Infinity
-}
-
-interface Due {
-  readonly atMs: number
-  readonly fire: () => void
-}
-
-/**
- * Lists the expired deadlines. Each handler checks its deadline again, because an earlier handler may have changed it.
- */
-const listDueTimers = (event: GroupEvent, group: ClassicGroup): Array<Due> => {
-  const { nowMs } = event
-  const due: Array<Due> = []
+  const due: Array<{ readonly atMs: number; readonly fire: () => void }> = []
+  const ifDue = (atMs: number, fire: () => void): void => {
+    if (atMs <= event.nowMs) due.push({ atMs, fire })
+  }
   const { joinTimer, syncEndsMs, writeAgainMs } = group
-  if (joinTimer !== undefined && joinTimer.atMs <= nowMs) {
-    due.push({ atMs: joinTimer.atMs, fire: () => group.joinTimer === joinTimer && joinTimeEnded(event, group) })
-  }
-  if (syncEndsMs <= nowMs) {
-    due.push({ atMs: syncEndsMs, fire: () => group.syncEndsMs === syncEndsMs && syncTimeEnded(event, group) })
-  }
-  if (writeAgainMs <= nowMs) {
-    due.push({
-      atMs: writeAgainMs,
-      fire: () => {
-        group.writeAgainMs = Infinity
-        if (group.state === "Empty") writeEmptied(event, group)
-      }
-    })
-  }
-  for (const [memberId, atMs] of group.pendingMembers) {
-    if (atMs > nowMs) continue
-    due.push({
-      atMs,
-      fire: () => group.pendingMembers.get(memberId) === atMs && pendingExpired(event, group, memberId)
-    })
-  }
+  ifDue(joinTimer?.atMs ?? Infinity, () => group.joinTimer === joinTimer && joinTimeEnded(event, group))
+  ifDue(syncEndsMs, () => group.syncEndsMs === syncEndsMs && syncTimeEnded(event, group))
+  ifDue(writeAgainMs, () => {
+    group.writeAgainMs = Infinity
+    if (group.state === "Empty") writeEmptied(event, group)
+  })
+  for (const [memberId, atMs] of group.pendingMembers)
+    ifDue(atMs, () => group.pendingMembers.get(memberId) === atMs && pendingExpired(event, group, memberId))
   for (const member of group.members.values()) {
     const atMs = member.sessionEndsMs
-    if (atMs > nowMs) continue
-    due.push({
-      atMs,
-      fire: () => {
-        if (group.members.get(member.memberId) !== member || member.sessionEndsMs !== atMs) return
-        if (isAlive(member)) event.renewSession(group, member)
-        else memberExpired(event, group, member)
-      }
+    ifDue(atMs, () => {
+      if (group.members.get(member.memberId) !== member || member.sessionEndsMs !== atMs) return
+      if (isAlive(member)) event.renewSession(group, member)
+      else memberExpired(event, group, member)
     })
   }
-  return due
+  for (const { fire } of due.sort((a, b) => a.atMs - b.atMs)) fire()
+  group.wakeMs = group.nextDeadlineMs()
+  group.scheduledMs = Infinity
 }
 
 /** Starts a rebalance, or continues the current join phase. */
@@ -84,7 +56,8 @@ export const maybeCompleteJoin = (event: GroupEvent, group: ClassicGroup): void 
 
 export const prepareRebalance = (event: GroupEvent, group: ClassicGroup, reason: string): void => {
   if (group.state === "CompletingRebalance") resetAssignments(event, group, errorCodes.REBALANCE_IN_PROGRESS)
-  endSyncWait(group)
+  group.pendingSync.clear()
+  group.syncEndsMs = Infinity
   event.rebalancing(group, reason)
   if (group.state !== "Empty") {
     group.transitionTo("PreparingRebalance")
@@ -129,7 +102,7 @@ const completeJoin = (event: GroupEvent, group: ClassicGroup): void => {
   group.beginGeneration()
   if (group.state === "Empty") return writeEmptied(event, group)
   for (const member of group.members.values()) {
-    event.respondToJoin(group, member)
+    event.endJoin(group, member, joinOfGeneration(group, member.memberId, group.isLeader(member.memberId)))
     event.renewSession(group, member)
     member.isNew = false
     group.pendingSync.add(member.memberId)
@@ -142,7 +115,7 @@ const completeJoin = (event: GroupEvent, group: ClassicGroup): void => {
 const writeEmptied = (event: GroupEvent, group: ClassicGroup): void => {
   if (group.unconfirmed >= groupLimits.groupEntriesUnconfirmed) return writeAgainLater(event, group)
   group.writeAgainMs = Infinity
-  const emptied: Emptied = { kind: "emptied", generation: group.generation, leave: undefined }
+  const emptied: Emptied = { kind: "emptied", generation: group.generation, responses: [] }
   event.emptied = emptied
   event.persist(group, group.snapshot(), emptied)
 }
@@ -153,10 +126,6 @@ const writeAgainLater = (event: GroupEvent, group: ClassicGroup): void => {
 }
 
 export const emptiedConfirmed = (event: GroupEvent, group: ClassicGroup, emptied: Emptied, errorCode: number): void => {
-  if (emptied.leave !== undefined) {
-    const { token, response } = emptied.leave
-    event.leave(token, errorCode === errorCodes.NONE ? response : { errorCode, members: [] })
-  }
   const isStillEmpty = group.state === "Empty" && group.generation === emptied.generation
   if (errorCode !== errorCodes.NONE && isStillEmpty) writeAgainLater(event, group)
 }
@@ -174,17 +143,6 @@ const syncTimeEnded = (event: GroupEvent, group: ClassicGroup): void => {
   prepareRebalance(event, group, `removing ${late.length} members on pending sync request expiration`)
 }
 
-/** Stops waiting for SyncGroup requests until the next generation. */
-const endSyncWait = (group: ClassicGroup): void => {
-  group.pendingSync.clear()
-  group.syncEndsMs = Infinity
-}
-
-export const noteSynced = (group: ClassicGroup, memberId: string): void => {
-  group.pendingSync.delete(memberId)
-  if (group.pendingSync.size === 0) group.syncEndsMs = Infinity
-}
-
 /**
  * Removes a member and responds to its waiting requests. Its JoinGroup gets UNKNOWN_MEMBER_ID without a member id, so
  * that a client that is still alive joins as a new member. Its SyncGroup gets the same error, whereas Kafka never
@@ -193,7 +151,7 @@ export const noteSynced = (group: ClassicGroup, memberId: string): void => {
 export const removeMember = (event: GroupEvent, group: ClassicGroup, member: GroupMember): void => {
   event.failJoin(group, member, errorCodes.UNKNOWN_MEMBER_ID)
   event.endSync(member, { errorCode: errorCodes.UNKNOWN_MEMBER_ID })
-  group.remove(member.memberId)
+  group.remove(member)
 }
 
 const memberExpired = (event: GroupEvent, group: ClassicGroup, member: GroupMember): void => {
@@ -213,19 +171,5 @@ export const resetAssignments = (event: GroupEvent, group: ClassicGroup, errorCo
   for (const member of group.members.values()) {
     group.setAssignment(member, NO_BYTES)
     if (event.endSync(member, { errorCode })) event.renewSession(group, member)
-  }
-}
-
-export const giveAssignments = (
-  event: GroupEvent,
-  group: ClassicGroup,
-  assignments: ReadonlyMap<string, Uint8Array>
-): void => {
-  const { protocolType, protocol: protocolName } = group
-  for (const member of group.members.values()) {
-    const assignment = assignments.get(member.memberId) ?? NO_BYTES
-    group.setAssignment(member, assignment)
-    const hasWaited = event.endSync(member, { errorCode: errorCodes.NONE, protocolType, protocolName, assignment })
-    if (hasWaited) event.renewSession(group, member)
   }
 }

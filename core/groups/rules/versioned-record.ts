@@ -24,7 +24,7 @@ export const encodeVersioned = <F extends Fields>(message: Message<F>, value: In
 
 /** Decodes a record, or throws `ProtocolError`. Byte fields in the result are views of the record. */
 export const decodeVersioned = <F extends Fields>(message: Message<F>, record: Uint8Array): Decoded<F> => {
-  const buffer = Buffer.from(record.buffer, record.byteOffset, record.byteLength)
+  const buffer = bufferOf(record)
   const refused = (
     reason: "truncated" | "unsupported-version" | "malformed",
     field: string,
@@ -42,4 +42,17 @@ export const decodeVersioned = <F extends Fields>(message: Message<F>, record: U
     throw refused("malformed", "byteLength", `the header declares ${byteLength} bytes, but there are ${buffer.length}`)
   }
   return decodeBody(message, version, buffer, HEAD_BYTES)
+}
+
+export const bufferOf = ({ buffer, byteOffset, byteLength }: Uint8Array): Buffer =>
+  Buffer.from(buffer, byteOffset, byteLength)
+
+/** Returns the result of `decode`, or undefined if it throws `ProtocolError`. */
+export const unlessMalformed = <Value>(decode: () => Value): Value | undefined => {
+  try {
+    return decode()
+  } catch (error) {
+    if (error instanceof ProtocolError) return undefined
+    throw error
+  }
 }

@@ -30,7 +30,7 @@ import {
   rounded
 } from "../benchmark.ts"
 import { usedBytes } from "../../support/collect-garbage.ts"
-import { defaultGroupSettings } from "../../unit/groups/rules/default-settings.ts"
+import { defaultGroupSettings, noTopics } from "../../unit/groups/rules/default-settings.ts"
 import { type CommitOffsets } from "#core/log/features/groups/feature.ts"
 
 const startMs = 1_790_000_000_000
@@ -106,7 +106,7 @@ function commitAll(state: MutableLogState, groups: number, offsets: number, roun
 
 /** Loads groups without members into a coordinator's state. */
 function loadEmptyGroups(count: number): Groups {
-  const groups = new Groups(defaultGroupSettings)
+  const groups = new Groups(defaultGroupSettings, noTopics)
   const snapshot = { protocolType: "consumer", generation: 3, protocol: null, leader: null, members: [] }
   const records = new Map([["classic", encodeGroupSnapshot(snapshot)]])
   for (let index = 0; index < count; index += 1) groups.load(`group-${index}`, records, 0)

@@ -6,10 +6,9 @@
  */
 import { type Uuid } from "#core/model/uuid.ts"
 import { type TopicPartitions } from "./partitions.ts"
+import { type MemberName } from "../group-types.ts"
 
-export interface AssignedMember {
-  readonly memberId: string
-  readonly instanceId: string | null
+export interface AssignedMember extends MemberName {
   /**
    * The ids of the member's subscribed topics that exist, unique and sorted. Members with the same topics share one
    * list.

@@ -9,10 +9,8 @@
  *
  * Kafka: classicGroupJoinToConsumerGroup, classicGroupSyncToConsumerGroup, classicGroupHeartbeatToConsumerGroup.
  */
-import { type Uuid } from "#core/model/uuid.ts"
 import { decodeSubscription, encodeAssignment, type Subscription } from "#core/protocol/consumer-protocol.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
-import { ProtocolError } from "#core/protocol/protocol-error.ts"
 import { CONSUMER_PROTOCOL_TYPE } from "../classic-group.ts"
 import { hasProtocols, protocolBytes, protocolsOf } from "../group-member.ts"
 import { type GroupEvent, joinRefusal, syncRefusal } from "../group-event.ts"
@@ -24,33 +22,28 @@ import {
   type SyncResponse,
   type SyncRequest
 } from "../group-types.ts"
-import { type ConsumerGroup, memberKey, targetKey } from "./consumer-group.ts"
+import { type ConsumerGroup } from "./consumer-group.ts"
 import {
   bumpEpoch,
   describeMember,
   isSubscribedOf,
   namesBytes,
-  replaceMember,
   findLimitProblem,
-  type Heartbeat
+  type Heartbeat,
+  addMember,
+  type Sender
 } from "./consumer-heartbeat.ts"
-import { type ClassicSide, type ConsumerMember, newConsumer } from "./consumer-member.ts"
+import { type ClassicSide, type ConsumerMember } from "./consumer-member.ts"
 import { type GroupTopics, type PartitionsOfTopic } from "./consumer-types.ts"
-import { type TopicPartitions } from "./partitions.ts"
+import { type TopicPartitions, withoutEpochs } from "./partitions.ts"
 import { reconcile } from "./reconcile.ts"
 import { reassignIfDue, hasOtherTopics } from "./target.ts"
-
-const MEMBER_ID_FIRST_VERSION = 4
+import { unlessMalformed, bufferOf } from "../versioned-record.ts"
+import { MEMBER_ID_FIRST_VERSION } from "../join-group.ts"
 
 interface ClassicJoin extends Omit<Heartbeat, "request"> {
   readonly request: JoinRequest
 }
-
-/**
- * The joining member, or an error code. `old` is the member with the same instance id, which the joining member
- * replaces.
- */
-type Joining = { readonly member: ConsumerMember | undefined; readonly old: ConsumerMember | undefined } | number
 
 /**
  * Handles JoinGroup. `isLastToChange` returns true if all members now use the classic protocol and the group may become
@@ -73,9 +66,9 @@ export const joinAsClassic = (join: ClassicJoin, isLastToChange: () => boolean):
   if (typeof joining === "number") return refused(joining)
   const present = joining.member ?? joining.old
   const addedBytes = protocolBytes(request.protocols) - namesBytes(present?.topicNames ?? [])
-  const problem = findLimitProblem(group, join.usage, present, addedBytes)
+  const problem = findLimitProblem(group, present, addedBytes)
   if (problem !== undefined) return refused(problem.errorCode)
-  const member = joining.member ?? addMember(join, joining.old)
+  const member = joining.member ?? addMember(event, group, request, joining.old)
   const hasNewSubscription = updateMember(join, member, subscription)
   group.resolve(event.nowMs)
   if (hasNewSubscription) bumpEpoch(event, group, `classic member ${member.memberId} subscribes to other topics`)
@@ -122,32 +115,14 @@ const supports = (group: ConsumerGroup, { protocolType, protocols }: JoinRequest
  */
 export const findSubscription = (protocols: ReadonlyArray<MemberProtocol>): Subscription | undefined => {
   const [first] = protocols
-  if (first === undefined) return undefined
-  const { buffer, byteOffset, byteLength } = first.metadata
-  try {
-    return decodeSubscription(Buffer.from(buffer, byteOffset, byteLength)).value
-  } catch (error) {
-    if (error instanceof ProtocolError) return undefined
-    throw error
-  }
+  return first && unlessMalformed(() => decodeSubscription(bufferOf(first.metadata)).value)
 }
 
-const joiningMember = (group: ConsumerGroup, { memberId, instanceId }: JoinRequest): Joining => {
-  if (instanceId === null) return { member: group.members.get(memberId), old: undefined }
-  const old = group.memberOfInstance(instanceId)
-  if (memberId === "") return { member: undefined, old }
-  if (old === undefined) return errorCodes.UNKNOWN_MEMBER_ID
-  return old.memberId === memberId ? { member: old, old: undefined } : errorCodes.FENCED_INSTANCE_ID
-}
-
-const addMember = ({ event, group, request }: ClassicJoin, old: ConsumerMember | undefined): ConsumerMember => {
-  const { instanceId } = request
-  const memberId = request.memberId === "" ? request.freshId : request.memberId
-  if (old !== undefined) return replaceMember(event, group, old, { memberId, instanceId })
-  const member = newConsumer(memberId, instanceId)
-  group.add(member)
-  group.dirty.add(memberKey(memberId)).add(targetKey(memberId))
-  return member
+const joiningMember = (group: ConsumerGroup, request: JoinRequest): Sender | number => {
+  if (request.instanceId === null) return { member: group.members.get(request.memberId) }
+  if (request.memberId === "") return { old: group.memberOfInstance(request.instanceId) }
+  const member = group.findMember(request)
+  return typeof member === "number" ? member : { member }
 }
 
 const updateMember = ({ group, request }: ClassicJoin, member: ConsumerMember, subscription: Subscription): boolean => {
@@ -171,15 +146,11 @@ const ownedBy = ({ ownedPartitions }: Subscription, topics: GroupTopics): Readon
  * Returns the member, or an error code. If a classic request names a member that uses the KIP-848 protocol, that member
  * is treated as unknown.
  */
-const classicMember = (
-  group: ConsumerGroup,
-  { memberId, instanceId, generationId }: HeartbeatRequest
-): ConsumerMember | number => {
-  const member = instanceId === null ? group.members.get(memberId) : group.memberOfInstance(instanceId)
-  if (member === undefined) return errorCodes.UNKNOWN_MEMBER_ID
-  if (member.memberId !== memberId) return errorCodes.FENCED_INSTANCE_ID
+const classicMember = (group: ConsumerGroup, request: HeartbeatRequest): ConsumerMember | number => {
+  const member = group.findMember(request)
+  if (typeof member === "number") return member
   if (member.classic === undefined) return errorCodes.UNKNOWN_MEMBER_ID
-  return generationId === member.epoch ? member : errorCodes.ILLEGAL_GENERATION
+  return request.generationId === member.epoch ? member : errorCodes.ILLEGAL_GENERATION
 }
 
 const mustJoinBy = (event: GroupEvent, group: ConsumerGroup, member: ConsumerMember): void => {
@@ -210,22 +181,16 @@ export const syncAsClassic = (
   }
   member.syncEndsMs = Infinity
   renewSession(event, group, member)
-  const partitions = new Map(Array.from(member.assigned, ([topicId, held]) => [topicId, held.partitions]))
-  const assignment = assignmentBytes(partitions, topics, chosen)
+  const assignment = assignmentBytes(withoutEpochs(member.assigned), topics, chosen.metadata)
   return { errorCode: errorCodes.NONE, protocolType, protocolName, assignment }
 }
 
 /** Encodes an assignment in the member's version of the consumer protocol. */
-export const assignmentBytes = (
-  partitions: TopicPartitions,
-  topics: GroupTopics,
-  { metadata }: MemberProtocol
-): Uint8Array => {
-  const assignedPartitions: Array<{ readonly topic: string; readonly partitions: ReadonlyArray<number> }> = []
-  for (const [topicId, list] of partitions) {
-    const topic = topics.topicById(topicId as Uuid)
-    if (topic !== undefined) assignedPartitions.push({ topic: topic.name, partitions: list })
-  }
+export const assignmentBytes = (assigned: TopicPartitions, topics: GroupTopics, metadata: Uint8Array): Uint8Array => {
+  const assignedPartitions = [...assigned].flatMap(([topicId, partitions]) => {
+    const topic = topics.topicById(topicId)
+    return topic === undefined ? [] : [{ topic: topic.name, partitions }]
+  })
   const version = Math.min(3, (metadata[0]! << 8) | metadata[1]!)
   return encodeAssignment(version, { assignedPartitions, userData: null })
 }
@@ -244,12 +209,7 @@ export const heartbeatAsClassic = (event: GroupEvent, group: ConsumerGroup, requ
 }
 
 /** Whether another member still holds a partition of this member's target assignment. */
-const waitsForOthers = (group: ConsumerGroup, member: ConsumerMember): boolean => {
-  for (const [topicId, partitions] of member.target) {
-    for (const partition of partitions) {
-      const holder = group.holderOf(topicId, partition)
-      if (holder !== undefined && holder !== member) return true
-    }
-  }
-  return false
-}
+const waitsForOthers = (group: ConsumerGroup, member: ConsumerMember): boolean =>
+  member.target
+    .entries()
+    .some(([topicId, partitions]) => partitions.some((partition) => !group.isFreeFor(member, topicId, partition)))

@@ -4,21 +4,18 @@
  * Invariants:
  * - No partition is held by two members, whether it is assigned or being revoked.
  * - `dirty` has the key of every record that is newer in memory than in the log.
- * - Every instance id maps to a member.
  * - Epochs only increase, and a member's epoch never exceeds the group's.
  *
  * Kafka: ConsumerGroup, ModernGroup.
  */
 import { assert } from "#core/model/assert.ts"
 import { type Uuid } from "#core/model/uuid.ts"
-import { type GroupsUsage } from "../classic-group.ts"
-import { type GroupAction } from "../group-types.ts"
+import { type ResponseAction } from "../group-types.ts"
 import { consumerBytes, type ConsumerMember, deadlineOf, isReconciledTo } from "./consumer-member.ts"
 import { type ConsumerGroupState } from "./consumer-types.ts"
 import { type HeldPartitions, isSameList } from "./partitions.ts"
 import { type TopicPatterns } from "./topic-patterns.ts"
-
-export type ResponseAction = Extract<GroupAction, { token: number }>
+import { BaseGroup, type GroupsUsage } from "../base-group.ts"
 
 /** The topic names and regular expressions that any member subscribes to. */
 interface Subscription {
@@ -31,10 +28,8 @@ export const GROUP_KEY = "group"
 export const memberKey = (memberId: string): string => `member:${memberId}`
 export const targetKey = (memberId: string): string => `target:${memberId}`
 
-export class ConsumerGroup {
+export class ConsumerGroup extends BaseGroup<ConsumerMember> {
   readonly type = "consumer"
-  readonly groupId: string
-  private readonly usage: GroupsUsage
   private readonly patterns: TopicPatterns
   /**
    * The group epoch and the assignment epoch. Both start at 1, as in Kafka. A new assignment is due if the assignment
@@ -47,15 +42,10 @@ export class ConsumerGroup {
   assignedAtMs = -Infinity
   /** The version of the topic list (see `Groups.topicsChanged`) that was last compared with `assignedTopicsHash`. */
   topicsVersion = -1
-  private readonly membersById = new Map<string, ConsumerMember>()
-  private readonly memberIdByInstance = new Map<string, string>()
   /** The member that holds a partition, by topic and partition. */
   private readonly holders = new Map<Uuid, Map<number, ConsumerMember>>()
   private subscription: Subscription | undefined
-  private bytesNow = 0
   isDead = false
-  /** Whether the group has committed offsets. Such a group continues to exist without members. */
-  hasOffsets = false
   /** The keys of the records that the group's next log entry will write. */
   readonly dirty = new Set<string>()
   /** The keys of the records in the log entry that is in flight. A group has at most one entry in flight. */
@@ -64,73 +54,49 @@ export class ConsumerGroup {
   waitingForWrite: Array<ResponseAction> = []
   /** The responses that wait for the next entry. */
   waitingForNext: Array<ResponseAction> = []
-  /** When to retry an entry that could not be written. */
-  writeAgainMs = Infinity
-  /** `wakeMs` is when `wake` must be called next. `scheduledMs` is the time in the last `schedule` action. */
-  wakeMs = Infinity
-  scheduledMs = Infinity
-  /** The number of this group's log entries that are not confirmed yet. */
-  unconfirmed = 0
 
   constructor(groupId: string, usage: GroupsUsage, patterns: TopicPatterns) {
-    this.groupId = groupId
-    this.usage = usage
+    super(groupId, usage)
     this.patterns = patterns
   }
 
-  get members(): ReadonlyMap<string, ConsumerMember> {
-    return this.membersById
-  }
-  get bytes(): number {
-    return this.bytesNow
-  }
   get state(): ConsumerGroupState {
     if (this.isDead) return "Dead"
-    if (this.membersById.size === 0) return "Empty"
+    if (this.members.size === 0) return "Empty"
     if (this.epoch > this.assignmentEpoch) return "Assigning"
-    for (const member of this.membersById.values()) {
+    for (const member of this.members.values()) {
       if (!isReconciledTo(member, this.assignmentEpoch)) return "Reconciling"
     }
     return "Stable"
   }
 
-  memberOfInstance(instanceId: string): ConsumerMember | undefined {
-    return this.membersById.get(this.memberIdByInstance.get(instanceId) ?? "")
+  /** Makes the next log entry write or remove both records of the member. */
+  markDirty({ memberId }: ConsumerMember): void {
+    this.dirty.add(memberKey(memberId)).add(targetKey(memberId))
   }
 
   add(member: ConsumerMember): void {
-    const { memberId, instanceId, topicRegex } = member
-    assert(!this.membersById.has(memberId), "a member is added once")
-    this.membersById.set(memberId, member)
-    if (instanceId !== null) {
-      assert(!this.memberIdByInstance.has(instanceId), "an instance is one member")
-      this.memberIdByInstance.set(instanceId, memberId)
-    }
+    this.enlist(member, member.bytes)
     this.hold(member, member.assigned)
     this.hold(member, member.revoking)
-    this.patterns.acquire(topicRegex)
+    this.patterns.acquire(member.topicRegex)
     this.subscription = undefined
-    this.usage.members += 1
     this.recount(member)
   }
 
   remove(member: ConsumerMember): void {
-    assert(this.membersById.get(member.memberId) === member, "only a member is removed")
-    this.membersById.delete(member.memberId)
-    if (member.instanceId !== null) this.memberIdByInstance.delete(member.instanceId)
+    this.delist(member, member.bytes)
     this.unhold(member.assigned)
     this.unhold(member.revoking)
     this.patterns.release(member.topicRegex)
     this.subscription = undefined
-    this.usage.members -= 1
-    this.count(-member.bytes)
-    this.dirty.add(memberKey(member.memberId)).add(targetKey(member.memberId))
+    this.markDirty(member)
   }
 
   subscribe(member: ConsumerMember, topicNames: ReadonlyArray<string>, topicRegex: string): void {
     this.patterns.acquire(topicRegex)
     this.patterns.release(member.topicRegex)
-    const [first] = this.membersById.values()
+    const [first] = this.members.values()
     member.topicNames = first !== undefined && isSameList(first.topicNames, topicNames) ? first.topicNames : topicNames
     member.topicRegex = topicRegex
     this.subscription = undefined
@@ -147,21 +113,22 @@ export class ConsumerGroup {
     this.recount(member)
   }
 
-  holderOf(topicId: Uuid, partition: number): ConsumerMember | undefined {
-    return this.holders.get(topicId)?.get(partition)
+  /** Whether no other member holds the partition. */
+  isFreeFor(member: ConsumerMember, topicId: Uuid, partition: number): boolean {
+    return (this.holders.get(topicId)?.get(partition) ?? member) === member
   }
 
   /** Updates the memory accounting. Call it after every change of a member's size. */
   recount(member: ConsumerMember): void {
     const bytes = consumerBytes(member)
-    this.count(bytes - member.bytes)
+    this.count(0, bytes - member.bytes)
     member.bytes = bytes
   }
 
   get subscribed(): Subscription {
     if (this.subscription !== undefined) return this.subscription
     const [names, regexes, lists] = [new Set<string>(), new Set<string>(), new Set<ReadonlyArray<string>>()]
-    for (const { topicNames, topicRegex } of this.membersById.values()) {
+    for (const { topicNames, topicRegex } of this.members.values()) {
       if (topicRegex !== "") regexes.add(topicRegex)
       if (lists.has(topicNames)) continue
       lists.add(topicNames)
@@ -196,38 +163,23 @@ export class ConsumerGroup {
     return false
   }
 
-  wakeBy(atMs: number): void {
-    if (atMs < this.wakeMs) this.wakeMs = atMs
-  }
-
   nextDeadlineMs(): number {
     let atMs = this.writeAgainMs
-    for (const member of this.membersById.values()) atMs = Math.min(atMs, deadlineOf(member))
+    for (const member of this.members.values()) atMs = Math.min(atMs, deadlineOf(member))
     return atMs
   }
 
-  /** Releases the group's resources when it is deleted or replaced. */
-  release(): void {
+  override release(): void {
     assert(!this.isDead, "a group ends once")
     this.isDead = true
-    for (const { topicRegex } of this.membersById.values()) this.patterns.release(topicRegex)
-    this.usage.members -= this.membersById.size
-    this.usage.bytes -= this.bytesNow
+    for (const { topicRegex } of this.members.values()) this.patterns.release(topicRegex)
+    super.release()
   }
 
-  /** Restores an empty group whose deletion could not be written to the log. */
-  revive(): void {
-    assert(this.isDead && this.membersById.size === 0, "only a dead group without members is revived")
+  override revive(): void {
+    assert(this.isDead && this.members.size === 0, "only a dead group without members is revived")
     this.isDead = false
-    this.usage.bytes += this.bytesNow
-    // A `wake` call may have been ignored while the group was deleted.
-    this.wakeMs = this.nextDeadlineMs()
-    this.scheduledMs = Infinity
-  }
-
-  private count(bytes: number): void {
-    this.bytesNow += bytes
-    this.usage.bytes += bytes
+    super.revive()
   }
 
   private hold(member: ConsumerMember, held: HeldPartitions): void {

@@ -5,19 +5,11 @@
  * Each function here is one event. It ends by calling `endConsumerEvent`, or by converting the group to the other type.
  */
 import { errorCodes } from "#core/protocol/error-codes.ts"
-import { type ClassicGroup, type GroupsUsage } from "../classic-group.ts"
-import { type GroupEvent, heartbeatRefusal } from "../group-event.ts"
-import {
-  type HeartbeatRequest,
-  type JoinRequest,
-  type LeaveRequest,
-  type LeavingMember,
-  type RequestToken,
-  type SyncRequest
-} from "../group-types.ts"
-import { heartbeatAsClassic, joinAsClassic, syncAsClassic } from "./classic-members.ts"
-import { type ResponseAction, type ConsumerGroup } from "./consumer-group.ts"
-import { heartbeat, bumpEpoch, leaveTemporarily, findLeavingMember, buildLeaveResponse } from "./consumer-heartbeat.ts"
+import { type GroupEvent, heartbeatRefusal, type Group } from "../group-event.ts"
+import { type JoinRequest, type LeaveRequest, type RequestToken, type ResponseAction } from "../group-types.ts"
+import { joinAsClassic } from "./classic-members.ts"
+import { type ConsumerGroup } from "./consumer-group.ts"
+import { heartbeat, bumpEpoch, leaveTemporarily, findKnownMember } from "./consumer-heartbeat.ts"
 import { STATIC_LEAVE_EPOCH, type ConsumerMember, deadlineOf } from "./consumer-member.ts"
 import { type ConsumerHeartbeatRequest } from "./consumer-types.ts"
 import { downgrade, type Downgrade, mayBeClassic } from "./migration.ts"
@@ -25,15 +17,14 @@ import { type KnownTopics } from "./target.ts"
 import { endConsumerEvent } from "./writes.ts"
 
 export interface Shard {
-  readonly usage: GroupsUsage
   readonly known: KnownTopics
   /** Adds a group, and replaces any group with the same name. */
-  readonly install: (group: ClassicGroup | ConsumerGroup) => void
+  readonly install: (group: Group) => void
 }
 
 /** Handles a join or a heartbeat. Returns false if the request was rejected, in which case the group is unchanged. */
 export const heartbeatConsumer = (
-  { usage, known }: Shard,
+  { known }: Shard,
   event: GroupEvent,
   group: ConsumerGroup,
   token: RequestToken,
@@ -43,7 +34,7 @@ export const heartbeatConsumer = (
   const isFull = group.members.size >= settings.maxSize && !group.members.has(request.memberId)
   const response = isFull
     ? heartbeatRefusal(errorCodes.GROUP_MAX_SIZE_REACHED, `The group has ${settings.maxSize} members, its maximum.`)
-    : heartbeat({ event, group, usage, known, settings, request })
+    : heartbeat({ event, group, known, settings, request })
   const action = { kind: "consumerHeartbeatResponse", token, response } as const
   if (response.errorCode !== errorCodes.NONE) {
     event.actions.push(action)
@@ -60,14 +51,11 @@ export const leaveConsumer = (
   token: RequestToken,
   request: ConsumerHeartbeatRequest
 ): void => {
-  const leaver = findLeavingMember(group, request)
+  const leaver = findKnownMember(group, request)
+  if ("errorCode" in leaver) return event.refuseConsumer(token, leaver)
   const { memberId, memberEpoch } = request
-  const kind = "consumerHeartbeatResponse"
-  if ("errorCode" in leaver) {
-    event.actions.push({ kind, token, response: heartbeatRefusal(leaver.errorCode, leaver.message) })
-    return
-  }
-  const responses = [{ kind, token, response: buildLeaveResponse(memberId, memberEpoch) } as const]
+  const response = { ...heartbeatRefusal(errorCodes.NONE, null), memberId, memberEpoch }
+  const responses = [{ kind: "consumerHeartbeatResponse", token, response } as const]
   if (memberEpoch !== STATIC_LEAVE_EPOCH)
     return removeMembers(shard, event, group, [leaver], responses, `member ${memberId} left`)
   leaveTemporarily(group, leaver)
@@ -95,7 +83,7 @@ const canBeClassic = (event: GroupEvent, group: ConsumerGroup, leaving: Readonly
   mayBeClassic(group, leaving, event.settings.consumerGroup(group.groupId), event.settings.maxSize)
 
 const makeClassic = (shard: Shard, event: GroupEvent, group: ConsumerGroup, how: Downgrade): void => {
-  const classic = downgrade(event, group, shard.usage, shard.known.topics, how)
+  const classic = downgrade(event, group, shard.known.topics, how)
   shard.install(classic)
   event.schedule(classic)
 }
@@ -107,38 +95,17 @@ export const joinConsumer = (
   token: RequestToken,
   request: JoinRequest
 ): void => {
-  const { usage, known } = shard
+  const { known } = shard
   const settings = event.settings.consumerGroup(group.groupId)
   // Use the generation from before this join. If the group is converted, the new classic group increments the
   // generation itself.
   const generation = group.epoch
   const isLastToChange = (): boolean => canBeClassic(event, group, new Set())
-  const response = joinAsClassic({ event, group, usage, known, settings, request }, isLastToChange)
+  const response = joinAsClassic({ event, group, known, settings, request }, isLastToChange)
   if (response.errorCode !== errorCodes.NONE) return event.join(token, response)
   const responses = [{ kind: "joinResponse", token, response } as const]
   if (isLastToChange()) makeClassic(shard, event, group, { generation, responses, lacksMember: false })
   else endConsumerEvent(event, group, responses)
-}
-
-export const syncConsumer = (
-  { known }: Shard,
-  event: GroupEvent,
-  group: ConsumerGroup,
-  token: RequestToken,
-  request: SyncRequest
-): void => {
-  const response = syncAsClassic(event, group, known.topics, request)
-  endConsumerEvent(event, group, [{ kind: "syncResponse", token, response }])
-}
-
-export const heartbeatClassic = (
-  event: GroupEvent,
-  group: ConsumerGroup,
-  token: RequestToken,
-  request: HeartbeatRequest
-): void => {
-  const errorCode = heartbeatAsClassic(event, group, request)
-  endConsumerEvent(event, group, [{ kind: "heartbeatResponse", token, errorCode }])
 }
 
 /** Handles LeaveGroup, which classic members send for themselves, and an administrator may send for any member. */
@@ -151,7 +118,7 @@ export const leaveClassic = (
 ): void => {
   const leavers = new Set<ConsumerMember>()
   const members = request.members.map((leaving) => {
-    const leaver = leavingMember(group, leaving)
+    const leaver = group.findLeaver(leaving)
     if (typeof leaver !== "number") leavers.add(leaver)
     const { memberId, instanceId } = leaving
     return { memberId, instanceId, errorCode: typeof leaver === "number" ? leaver : errorCodes.NONE }
@@ -159,13 +126,6 @@ export const leaveClassic = (
   const responses = [{ kind: "leaveResponse", token, response: { errorCode: errorCodes.NONE, members } } as const]
   if (leavers.size === 0) endConsumerEvent(event, group, responses)
   else removeMembers(shard, event, group, [...leavers], responses, `${leavers.size} members left`)
-}
-
-const leavingMember = (group: ConsumerGroup, { memberId, instanceId }: LeavingMember): ConsumerMember | number => {
-  if (instanceId === null) return group.members.get(memberId) ?? errorCodes.UNKNOWN_MEMBER_ID
-  const member = group.memberOfInstance(instanceId)
-  if (member === undefined) return errorCodes.UNKNOWN_MEMBER_ID
-  return memberId === "" || memberId === member.memberId ? member : errorCodes.FENCED_INSTANCE_ID
 }
 
 /**

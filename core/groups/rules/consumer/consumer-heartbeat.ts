@@ -8,12 +8,10 @@
  * Kafka: GroupMetadataManager.consumerGroupHeartbeat, consumerGroupLeave and what they call.
  */
 import { groupLimits } from "#core/groups/rules/limits.ts"
-import { limits } from "#core/model/limits.ts"
 import { type Uuid } from "#core/model/uuid.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
-import { type GroupsUsage } from "../classic-group.ts"
 import { type GroupEvent, heartbeatRefusal } from "../group-event.ts"
-import { type ConsumerGroup, GROUP_KEY, memberKey, targetKey } from "./consumer-group.ts"
+import { type ConsumerGroup, GROUP_KEY, memberKey } from "./consumer-group.ts"
 import { STATIC_LEAVE_EPOCH, type ConsumerMember, LEAVE_EPOCH, newConsumer } from "./consumer-member.ts"
 import {
   type ConsumerGroupSettings,
@@ -21,20 +19,15 @@ import {
   type ConsumerHeartbeatRequest,
   type PartitionsOfTopic
 } from "./consumer-types.ts"
-import { type HeldPartitions, isSameList } from "./partitions.ts"
+import { type HeldPartitions, isSameList, withoutEpochs, heldSince } from "./partitions.ts"
 import { reconcile } from "./reconcile.ts"
 import { reassignIfDue, hasOtherTopics, type KnownTopics, hasChangedPermissions } from "./target.ts"
-
-/** The reason why a request is rejected. */
-export interface Problem {
-  readonly errorCode: number
-  readonly message: string
-}
+import { type Problem } from "../base-group.ts"
+import { type MemberName } from "../group-types.ts"
 
 export interface Heartbeat {
   readonly event: GroupEvent
   readonly group: ConsumerGroup
-  readonly usage: Readonly<GroupsUsage>
   readonly known: KnownTopics
   readonly settings: ConsumerGroupSettings
   readonly request: ConsumerHeartbeatRequest
@@ -79,75 +72,52 @@ export const namesBytes = (names: ReadonlyArray<string>): number => {
   return bytes
 }
 
-/**
- * Checks Meridian's own limits, which Kafka does not have. An oversized group gets a permanent error. If the limits for
- * all groups together are exceeded, the error is retriable. `bytes` is how much the request would increase the member's
- * memory use.
- */
+/** `bytes` is how much the request would increase the member's memory use. */
 export const findLimitProblem = (
   group: ConsumerGroup,
-  usage: Readonly<GroupsUsage>,
   member: ConsumerMember | undefined,
   bytes: number
-): Problem | undefined => {
-  const isNew = member === undefined
-  const more = bytes + (isNew ? groupLimits.groupMemberBytes : 0)
-  if (
-    (isNew && group.members.size >= limits.groupMembersMax) ||
-    (more > 0 && group.bytes + more > limits.groupBytesMax)
-  ) {
-    return {
-      errorCode: errorCodes.GROUP_MAX_SIZE_REACHED,
-      message: "The group has reached its member or memory limit."
-    }
-  }
-  const isFull = isNew && usage.members >= groupLimits.groupMembersOfAllMax
-  return isFull || (more > 0 && usage.bytes + more > groupLimits.groupsBytesMax)
-    ? {
-        errorCode: errorCodes.COORDINATOR_NOT_AVAILABLE,
-        message: "The coordinator has reached its member or memory limit for all groups."
-      }
-    : undefined
-}
+): Problem | undefined =>
+  group.limitProblem(member === undefined, bytes + (member === undefined ? groupLimits.groupMemberBytes : 0))
 
 const unknownMember = (who: string): Problem => ({
   errorCode: errorCodes.UNKNOWN_MEMBER_ID,
   message: `${who} is not a member of the group.`
 })
 
-/**
- * The member that sent a heartbeat. For a new member, `member` is undefined, and `old` is the member that it replaces,
- * if any.
- */
-type Found =
-  | { readonly member: ConsumerMember }
-  | { readonly member: undefined; readonly old: ConsumerMember | undefined }
+/** The member that sent a request. For a new member, `member` is undefined, and `old` is the one that it replaces, if any. */
+export interface Sender {
+  readonly member?: ConsumerMember | undefined
+  readonly old?: ConsumerMember | undefined
+}
 
-const isProblem = (found: Found | Problem): found is Problem => "errorCode" in found
-
-const findMember = (group: ConsumerGroup, request: ConsumerHeartbeatRequest): Found | Problem => {
+const findSender = (group: ConsumerGroup, request: ConsumerHeartbeatRequest): Sender | Problem => {
   const { memberId, memberEpoch, instanceId, topicPartitions } = request
-  const isJoining = memberEpoch === 0
-  if (instanceId === null) {
-    const member = group.members.get(memberId)
-    if (member === undefined) return isJoining ? { member, old: undefined } : unknownMember(`Member ${memberId}`)
-    return epochProblem(member, memberEpoch, topicPartitions) ?? { member }
+  if (memberEpoch !== 0) {
+    const member = findKnownMember(group, request)
+    return "errorCode" in member ? member : (epochProblem(member, memberEpoch, topicPartitions) ?? { member })
   }
+  if (instanceId === null) return { member: group.members.get(memberId) }
+  const old = group.memberOfInstance(instanceId)
+  // No member has this instance id. If a member with the request's member id exists, it was a dynamic member until now,
+  // and the static member replaces it.
+  if (old === undefined) return { old: group.members.get(memberId) }
+  if (old.classic !== undefined || old.epoch === STATIC_LEAVE_EPOCH) return idProblem(group, old, memberId) ?? { old }
+  const message = `Instance id ${instanceId} is still in use by member ${old.memberId}.`
+  return { errorCode: errorCodes.UNRELEASED_INSTANCE_ID, message }
+}
+
+/** Works like `group.findMember`, but its errors have messages. */
+export const findKnownMember = (
+  group: ConsumerGroup,
+  { memberId, instanceId }: MemberName
+): ConsumerMember | Problem => {
+  if (instanceId === null) return group.members.get(memberId) ?? unknownMember(`Member ${memberId}`)
   const member = group.memberOfInstance(instanceId)
-  if (isJoining) {
-    if (member === undefined) {
-      // No member has this instance id. If a member with the request's member id exists, it was a dynamic member until
-      // now, and the static member replaces it.
-      return { member: undefined, old: group.members.get(memberId) }
-    }
-    if (member.classic !== undefined || member.epoch === STATIC_LEAVE_EPOCH) {
-      return idProblem(group, member, memberId) ?? { member: undefined, old: member }
-    }
-    const message = `Instance id ${instanceId} is still in use by member ${member.memberId}.`
-    return { errorCode: errorCodes.UNRELEASED_INSTANCE_ID, message }
-  }
   if (member === undefined) return unknownMember(`Instance ${instanceId}`)
-  return instanceProblem(member, memberId) ?? epochProblem(member, memberEpoch, topicPartitions) ?? { member }
+  if (member.memberId === memberId) return member
+  const message = `Member ${memberId} was fenced by member ${member.memberId} of the same instance id.`
+  return { errorCode: errorCodes.FENCED_INSTANCE_ID, message }
 }
 
 /**
@@ -163,12 +133,6 @@ const idProblem = (group: ConsumerGroup, old: ConsumerMember, memberId: string):
   return { errorCode: errorCodes.FENCED_INSTANCE_ID, message }
 }
 
-const instanceProblem = (member: ConsumerMember, memberId: string): Problem | undefined => {
-  if (member.memberId === memberId) return undefined
-  const message = `Member ${memberId} was fenced by member ${member.memberId} of the same instance id.`
-  return { errorCode: errorCodes.FENCED_INSTANCE_ID, message }
-}
-
 /**
  * Validates the member's epoch. A member may send its previous epoch, because the last response may have been lost. In
  * that case, all partitions that it reports as owned must still be assigned to it.
@@ -178,7 +142,7 @@ const epochProblem = (
   epoch: number,
   owned: ReadonlyArray<PartitionsOfTopic> | null
 ): Problem | undefined => {
-  if (epoch === 0 || epoch === member.epoch) return undefined
+  if (epoch === member.epoch) return undefined
   if (epoch < member.epoch && epoch === member.previousEpoch && isWithin(owned, member.assigned)) return undefined
   const message = `The member's epoch is ${member.epoch}, not ${epoch}: it must give up its partitions and rejoin.`
   return { errorCode: errorCodes.FENCED_MEMBER_EPOCH, message }
@@ -219,14 +183,13 @@ const addedBytes = (request: ConsumerHeartbeatRequest, member: ConsumerMember | 
 /** Handles the heartbeat of a joining or existing member. */
 export const heartbeat = (context: Heartbeat): ConsumerHeartbeatResponse => {
   const { event, group, known, settings, request } = context
-  const found = findMember(group, request)
-  if (isProblem(found)) return heartbeatRefusal(found.errorCode, found.message)
+  const found = findSender(group, request)
+  if ("errorCode" in found) return heartbeatRefusal(found.errorCode, found.message)
   const present = found.member ?? found.old
-  const problem =
-    regexProblem(context, found.member) ?? findLimitProblem(group, context.usage, present, addedBytes(request, present))
+  const problem = regexProblem(context, found.member) ?? findLimitProblem(group, present, addedBytes(request, present))
   if (problem !== undefined) return heartbeatRefusal(problem.errorCode, problem.message)
   const before = found.member?.assigned
-  const member = found.member ?? addMember(context, found.old)
+  const member = found.member ?? addMember(event, group, request, found.old)
   const hasNewSubscription = updateMember(context, member)
   member.topicFilter = request.topicFilter
   group.resolve(event.nowMs)
@@ -257,30 +220,28 @@ const assignmentOf = ({ assigned }: ConsumerMember): ConsumerHeartbeatResponse["
 })
 
 /** Adds a member. If the new member replaces a member with the same instance id, it inherits the old member's state. */
-const addMember = ({ event, group, request }: Heartbeat, old: ConsumerMember | undefined): ConsumerMember => {
-  const memberId = request.memberId === "" ? request.freshId : request.memberId
-  if (old === undefined) {
-    const member = newConsumer(memberId, request.instanceId)
-    group.add(member)
-    group.dirty.add(memberKey(memberId)).add(targetKey(memberId))
-    return member
-  }
-  return replaceMember(event, group, old, { memberId, instanceId: request.instanceId })
-}
-
-export const replaceMember = (
+export const addMember = (
   event: GroupEvent,
   group: ConsumerGroup,
-  old: ConsumerMember,
-  identity: Pick<ConsumerMember, "memberId" | "instanceId">
+  request: MemberName & { readonly freshId: string },
+  old: ConsumerMember | undefined
 ): ConsumerMember => {
-  const { memberId } = identity
-  const member: ConsumerMember = { ...old, ...identity, epoch: 0, previousEpoch: 0, bytes: 0 }
-  member.joinEndsMs = member.syncEndsMs = Infinity
-  group.remove(old)
+  const { instanceId } = request
+  const memberId = request.memberId === "" ? request.freshId : request.memberId
+  const fresh = {
+    memberId,
+    instanceId,
+    epoch: 0,
+    previousEpoch: 0,
+    bytes: 0,
+    joinEndsMs: Infinity,
+    syncEndsMs: Infinity
+  }
+  const member = old === undefined ? newConsumer(memberId, instanceId) : { ...old, ...fresh }
+  if (old !== undefined) group.remove(old)
   group.add(member)
-  group.dirty.add(memberKey(memberId)).add(targetKey(memberId))
-  event.rebalancing(group, `member ${memberId} takes the place of ${old.memberId}`)
+  group.markDirty(member)
+  if (old !== undefined) event.rebalancing(group, `member ${memberId} takes the place of ${old.memberId}`)
   return member
 }
 
@@ -299,7 +260,7 @@ const updateMember = ({ group, request }: Heartbeat, member: ConsumerMember): bo
   return describeMember(group, member, details, topicNames, request.subscribedTopicRegex ?? member.topicRegex)
 }
 
-type MemberDetails = Pick<
+type ConsumerDetails = Pick<
   ConsumerMember,
   "rackId" | "clientId" | "clientHost" | "rebalanceTimeoutMs" | "serverAssignor" | "classic"
 >
@@ -308,7 +269,7 @@ type MemberDetails = Pick<
 export const describeMember = (
   group: ConsumerGroup,
   member: ConsumerMember,
-  details: MemberDetails,
+  details: ConsumerDetails,
   topicNames: ReadonlyArray<string>,
   topicRegex: string
 ): boolean => {
@@ -360,37 +321,13 @@ export const isSubscribedOf =
     return pattern !== undefined && (!pattern.isResolved || pattern.topics.has(topic.name))
   }
 
-/** Returns the member that is leaving, or the error. */
-export const findLeavingMember = (
-  group: ConsumerGroup,
-  request: ConsumerHeartbeatRequest
-): ConsumerMember | Problem => {
-  const { memberId, instanceId } = request
-  if (instanceId === null) return group.members.get(memberId) ?? unknownMember(`Member ${memberId}`)
-  const member = group.memberOfInstance(instanceId)
-  if (member === undefined) return unknownMember(`Instance ${instanceId}`)
-  return instanceProblem(member, memberId) ?? member
-}
-
 /**
  * A static member that leaves temporarily keeps its partitions until its session expires, except the partitions that it
  * was revoking.
  */
 export const leaveTemporarily = (group: ConsumerGroup, member: ConsumerMember): void => {
-  const assigned = new Map(
-    Array.from(member.assigned, ([topicId, { partitions }]) => [
-      topicId,
-      { partitions, since: partitions.map(() => 0) }
-    ])
-  )
   member.epoch = STATIC_LEAVE_EPOCH
   member.revokeEndsMs = Infinity
-  group.setHeld(member, assigned, new Map())
+  group.setHeld(member, heldSince(withoutEpochs(member.assigned), 0), new Map())
   group.dirty.add(memberKey(member.memberId))
 }
-
-export const buildLeaveResponse = (memberId: string, memberEpoch: number): ConsumerHeartbeatResponse => ({
-  ...heartbeatRefusal(errorCodes.NONE, null),
-  memberId,
-  memberEpoch
-})

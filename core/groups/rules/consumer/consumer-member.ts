@@ -6,7 +6,7 @@
  */
 import { groupLimits } from "#core/groups/rules/limits.ts"
 import { protocolBytes } from "../group-member.ts"
-import { type MemberProtocol } from "../group-types.ts"
+import { type MemberProtocol, type MemberName } from "../group-types.ts"
 import {
   countPartitions,
   type HeldPartitions,
@@ -36,9 +36,7 @@ export interface ClassicSide {
   readonly protocols: ReadonlyArray<MemberProtocol>
 }
 
-export interface ConsumerMember {
-  readonly memberId: string
-  readonly instanceId: string | null
+export interface ConsumerMember extends MemberName {
   rackId: string | null
   clientId: string
   clientHost: string

@@ -15,6 +15,7 @@ import { decodeVersioned, encodeVersioned } from "../versioned-record.ts"
 import { type ConsumerGroup, GROUP_KEY, memberKey, targetKey } from "./consumer-group.ts"
 import { type ConsumerMember, newConsumer, type ReconcileState } from "./consumer-member.ts"
 import { type HeldPartitions, type TopicPartitions } from "./partitions.ts"
+import { protocolsOf } from "../group-member.ts"
 
 const GroupRecord = data({
   name: "ConsumerGroupRecord",
@@ -63,10 +64,7 @@ const states: ReadonlyArray<ReconcileState> = ["stable", "unrevoked", "unrelease
 
 /** Encodes one record. Returns undefined if the group has no record with this key. */
 export const encodeRecord = (group: ConsumerGroup, key: string): Uint8Array | undefined => {
-  if (key === GROUP_KEY) {
-    const { epoch, assignmentEpoch, assignedTopicsHash } = group
-    return encodeVersioned(GroupRecord, { epoch, assignmentEpoch, assignedTopicsHash })
-  }
+  if (key === GROUP_KEY) return encodeVersioned(GroupRecord, group)
   const member = group.members.get(key.slice(key.indexOf(":") + 1))
   if (member !== undefined && key === memberKey(member.memberId)) return encodeMember(member)
   if (member === undefined || key !== targetKey(member.memberId)) return undefined
@@ -87,10 +85,7 @@ const encodeMember = (member: ConsumerMember): Uint8Array =>
 const listed = (partitions: HeldPartitions) =>
   Array.from(partitions, ([topicId, { partitions: list, since }]) => ({ topicId, partitions: list, since }))
 
-interface LoadedGroup {
-  readonly epoch: number
-  readonly assignmentEpoch: number
-  readonly assignedTopicsHash: number
+interface LoadedGroup extends Decoded<(typeof GroupRecord)["fields"]> {
   readonly members: ReadonlyArray<ConsumerMember>
 }
 
@@ -124,7 +119,7 @@ export const decodeMember = (memberId: string, value: Uint8Array, target: Uint8A
   return {
     ...newConsumer(memberId, instanceId),
     ...details,
-    classic: classic === null ? undefined : { ...classic, protocols: classic.protocols.map(copied) },
+    classic: classic === null ? undefined : { ...classic, protocols: protocolsOf(classic.protocols) },
     state: known,
     assigned: mapped(assigned),
     revoking: mapped(revoking),
@@ -132,18 +127,14 @@ export const decodeMember = (memberId: string, value: Uint8Array, target: Uint8A
   }
 }
 
-const copied = ({ name, metadata }: { readonly name: string; readonly metadata: Uint8Array }) => ({
-  name,
-  metadata: new Uint8Array(metadata)
-})
-
 const mapped = (list: Decoded<(typeof MemberRecord)["fields"]>["assigned"]): HeldPartitions =>
   new Map(list.map(({ topicId, partitions, since }) => [topicId, { partitions, since }]))
 
 const targetOf = (value: Uint8Array): TopicPartitions =>
   new Map(decodeVersioned(TargetRecord, value).topics.map(({ topicId, partitions }) => [topicId, partitions]))
 
-const placesOf = ({ assigned, revoking }: ConsumerMember): ReadonlyArray<string> =>
+/** Names each partition that the member holds. No two members may have the same one. */
+export const placesOf = ({ assigned, revoking }: ConsumerMember): ReadonlyArray<string> =>
   [...assigned, ...revoking].flatMap(([topicId, { partitions }]) =>
     partitions.map((partition) => `partition ${partition} of ${topicId}`)
   )

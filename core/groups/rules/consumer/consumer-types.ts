@@ -77,9 +77,3 @@ export interface TopicFilter {
   readonly key: string
   readonly allows: (name: string) => boolean
 }
-
-export const noTopics: GroupTopics = {
-  topicByName: () => undefined,
-  topicById: () => undefined,
-  topics: () => []
-}

@@ -6,7 +6,6 @@
  */
 import { type Uuid } from "#core/model/uuid.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
-import { type ClassicGroup } from "../classic-group.ts"
 import { type OffsetCommitClaim } from "../group-types.ts"
 import { type ConsumerGroup, GROUP_KEY, memberKey } from "./consumer-group.ts"
 import { type ConsumerMember } from "./consumer-member.ts"
@@ -18,15 +17,16 @@ import {
   type DescribedPartitions,
   type GroupTopics
 } from "./consumer-types.ts"
-import { type Held, sinceOf } from "./partitions.ts"
+import { sinceOf, withoutEpochs } from "./partitions.ts"
 import { assignorOf } from "./target.ts"
+import { type Group } from "../group-event.ts"
 
 /** The first version of OffsetCommit that can carry a member epoch. */
 const COMMIT_EPOCH_VERSION = 9
 
 export const describeConsumerGroup = (
   groupId: string,
-  group: ClassicGroup | ConsumerGroup | undefined,
+  group: Group | undefined,
   topics: GroupTopics,
   settings: ConsumerGroupSettings
 ): DescribedConsumerGroup => {
@@ -59,29 +59,19 @@ const describeMember = (member: ConsumerMember, topics: GroupTopics): DescribedC
   clientHost: member.clientHost,
   subscribedTopicNames: member.topicNames,
   subscribedTopicRegex: member.topicRegex,
-  assignment: named([member.assigned, member.revoking], topics),
-  targetAssignment: named([member.target], topics),
+  assignment: named([...withoutEpochs(member.assigned), ...withoutEpochs(member.revoking)], topics),
+  targetAssignment: named(member.target, topics),
   memberType: member.classic === undefined ? 1 : 0
 })
 
-const named = (
-  sets: ReadonlyArray<ReadonlyMap<Uuid, ReadonlyArray<number> | Held>>,
-  topics: GroupTopics
-): DescribedPartitions => {
-  const partitionsOf = new Map<Uuid, Array<number>>()
-  for (const set of sets) {
-    for (const [topicId, held] of set) {
-      const partitions = "since" in held ? held.partitions : held
-      partitionsOf.set(topicId, [...(partitionsOf.get(topicId) ?? []), ...partitions])
-    }
-  }
-  return {
-    topicPartitions: Array.from(partitionsOf).flatMap(([topicId, partitions]) => {
-      const topic = topics.topicById(topicId)
-      return topic === undefined ? [] : [{ topicId, topicName: topic.name, partitions }]
-    })
-  }
-}
+/** `lists` may have several lists for one topic. */
+const named = (lists: Iterable<readonly [Uuid, ReadonlyArray<number>]>, topics: GroupTopics): DescribedPartitions => ({
+  topicPartitions: [...Map.groupBy(lists, ([topicId]) => topicId)].flatMap(([topicId, ofTopic]) => {
+    const topic = topics.topicById(topicId)
+    const partitions = ofTopic.flatMap(([, list]) => list)
+    return topic === undefined ? [] : [{ topicId, topicName: topic.name, partitions }]
+  })
+})
 
 /**
  * Validates an offset commit. A member may commit with its current epoch. With an older epoch, it may commit only the

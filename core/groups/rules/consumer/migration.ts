@@ -13,20 +13,22 @@
 import { type Uuid } from "#core/model/uuid.ts"
 import { decodeAssignment } from "#core/protocol/consumer-protocol.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
-import { ProtocolError } from "#core/protocol/protocol-error.ts"
 import { type OrProblem } from "#core/model/problem.ts"
-import { ClassicGroup, CONSUMER_PROTOCOL_TYPE, type GroupsUsage } from "../classic-group.ts"
-import { type GroupMember, metadataOf } from "../group-member.ts"
+import { ClassicGroup, CONSUMER_PROTOCOL_TYPE } from "../classic-group.ts"
+import { type GroupMember, metadataOf, newMember } from "../group-member.ts"
 import { CLASSIC_GROUP_KEY } from "../group-record.ts"
 import { type GroupEvent } from "../group-event.ts"
 import { prepareRebalance } from "../rebalance.ts"
 import { assignmentBytes, findSubscription } from "./classic-members.ts"
-import { type ResponseAction, ConsumerGroup, GROUP_KEY, memberKey, targetKey } from "./consumer-group.ts"
-import { type Problem } from "./consumer-heartbeat.ts"
+import { ConsumerGroup, GROUP_KEY, memberKey, targetKey } from "./consumer-group.ts"
 import { type ConsumerMember, isReconciledTo, newConsumer } from "./consumer-member.ts"
 import { type ConsumerGroupSettings, type GroupTopics } from "./consumer-types.ts"
 import { heldSince, NO_PARTITIONS, type TopicPartitions } from "./partitions.ts"
 import { type KnownTopics, rememberTopics } from "./target.ts"
+import { type Problem } from "../base-group.ts"
+import { type ResponseAction } from "../group-types.ts"
+import { unlessMalformed, bufferOf } from "../versioned-record.ts"
+import { placesOf } from "./consumer-records.ts"
 
 const cannotUpgrade = (groupId: string, why: string): Problem => ({
   errorCode: errorCodes.GROUP_ID_NOT_FOUND,
@@ -39,7 +41,6 @@ const cannotUpgrade = (groupId: string, why: string): Problem => ({
  */
 export const upgraded = (
   classic: ClassicGroup,
-  usage: GroupsUsage,
   known: KnownTopics,
   settings: ConsumerGroupSettings,
   nowMs: number
@@ -55,22 +56,19 @@ export const upgraded = (
   for (const member of classic.members.values()) {
     const consumer = toConsumerMember(member, classic, known.topics, nowMs)
     if (typeof consumer === "string") return cannotUpgrade(groupId, consumer)
-    for (const [topicId, partitions] of consumer.target) {
-      for (const partition of partitions) {
-        const key = `${topicId}-${partition}`
-        if (taken.has(key)) return cannotUpgrade(groupId, "its leader assigned a partition to two members")
-        taken.add(key)
-      }
+    for (const place of placesOf(consumer)) {
+      if (taken.has(place)) return cannotUpgrade(groupId, "its leader assigned a partition to two members")
+      taken.add(place)
     }
     members.push(consumer)
   }
-  const group = new ConsumerGroup(groupId, usage, known.patterns)
+  const group = new ConsumerGroup(groupId, classic.usage, known.patterns)
   group.epoch = group.assignmentEpoch = generation
   group.dirty.add(CLASSIC_GROUP_KEY).add(GROUP_KEY)
   for (const member of members) {
     group.add(member)
     group.wakeBy(member.sessionEndsMs)
-    group.dirty.add(memberKey(member.memberId)).add(targetKey(member.memberId))
+    group.markDirty(member)
   }
   rememberTopics(group, known)
   return group
@@ -87,9 +85,8 @@ const toConsumerMember = (
   const chosen = metadata === undefined ? member.protocols : [{ name: protocol!, metadata }]
   const subscription = findSubscription(chosen)
   const target = assignedTo(member, topics)
-  if (subscription === undefined || typeof target === "string") {
-    return typeof target === "string" ? target : `the subscription of ${member.memberId} cannot be read`
-  }
+  if (typeof target === "string") return target
+  if (subscription === undefined) return `the subscription of ${member.memberId} cannot be read`
   const { clientId, clientHost, rebalanceTimeoutMs, sessionTimeoutMs, protocols } = member
   return {
     ...newConsumer(member.memberId, member.instanceId),
@@ -109,27 +106,18 @@ const toConsumerMember = (
 
 const assignedTo = ({ assignment, memberId }: GroupMember, topics: GroupTopics): OrProblem<TopicPartitions> => {
   if (assignment.length === 0) return NO_PARTITIONS
-  try {
-    const { buffer, byteOffset, byteLength } = assignment
-    const { assignedPartitions, userData } = decodeAssignment(Buffer.from(buffer, byteOffset, byteLength)).value
-    if (userData !== null && userData.length > 0) return "a custom assignor's user data would be lost"
-    const target = new Map<Uuid, ReadonlyArray<number>>()
-    for (const { topic, partitions } of assignedPartitions) {
-      const known = topics.topicByName(topic)
-      if (known === undefined) continue
-      const all = new Set([...(target.get(known.topicId) ?? []), ...partitions])
-      const there = [...all].filter((partition) => partition >= 0 && partition < known.partitions.length)
-      if (there.length > 0)
-        target.set(
-          known.topicId,
-          there.toSorted((a, b) => a - b)
-        )
-    }
-    return target
-  } catch (error) {
-    if (error instanceof ProtocolError) return `the assignment of ${memberId} cannot be read`
-    throw error
+  const decoded = unlessMalformed(() => decodeAssignment(bufferOf(assignment)).value)
+  if (decoded === undefined) return `the assignment of ${memberId} cannot be read`
+  if (decoded.userData !== null && decoded.userData.length > 0) return "a custom assignor's user data would be lost"
+  const target = new Map<Uuid, ReadonlyArray<number>>()
+  for (const { topic, partitions } of decoded.assignedPartitions) {
+    const known = topics.topicByName(topic)
+    if (known === undefined) continue
+    const all = [...new Set([...(target.get(known.topicId) ?? []), ...partitions])].sort((a, b) => a - b)
+    const existing = all.filter((partition) => partition >= 0 && partition < known.partitions.length)
+    if (existing.length > 0) target.set(known.topicId, existing)
   }
+  return target
 }
 
 /** Whether the group has only classic members apart from `leaving`, and the settings allow a downgrade. */
@@ -165,15 +153,17 @@ export interface Downgrade {
 export const downgrade = (
   event: GroupEvent,
   group: ConsumerGroup,
-  usage: GroupsUsage,
   topics: GroupTopics,
   { generation, responses, lacksMember }: Downgrade
 ): ClassicGroup => {
-  const classic = new ClassicGroup(group.groupId, usage)
+  const classic = new ClassicGroup(group.groupId, group.usage)
   classic.leftovers = [GROUP_KEY]
   for (const member of group.members.values()) {
     classic.leftovers.push(memberKey(member.memberId), targetKey(member.memberId))
-    classic.add(toClassicMember(event, member))
+    const { sessionTimeoutMs, protocols } = member.classic!
+    const converted = newMember({ ...member, sessionTimeoutMs }, CONSUMER_PROTOCOL_TYPE, protocols)
+    classic.add(converted)
+    event.renewSession(classic, converted)
   }
   for (const key of [...group.dirty, ...(group.writing ?? [])]) {
     if (key !== CLASSIC_GROUP_KEY && !classic.leftovers.includes(key)) classic.leftovers.push(key)
@@ -184,9 +174,7 @@ export const downgrade = (
   classic.subscribedTopics = classic.topicsOfMembers()
   for (const member of classic.members.values()) {
     const { target } = group.members.get(member.memberId)!
-    const metadata = metadataOf(member, classic.protocol)!
-    classic.setAssignment(member, assignmentBytes(target, topics, { name: classic.protocol, metadata }))
-    classic.wakeBy(member.sessionEndsMs)
+    classic.setAssignment(member, assignmentBytes(target, topics, metadataOf(member, classic.protocol)!))
   }
   classic.becomeStable()
   const isComplete =
@@ -197,24 +185,4 @@ export const downgrade = (
   group.waitingForNext = []
   if (!isComplete) prepareRebalance(event, classic, "no member uses the consumer protocol any more")
   return classic
-}
-
-const toClassicMember = ({ nowMs }: GroupEvent, member: ConsumerMember): GroupMember => {
-  const { memberId, instanceId, clientId, clientHost, rebalanceTimeoutMs } = member
-  const { sessionTimeoutMs, protocols } = member.classic!
-  return {
-    memberId,
-    instanceId,
-    clientId,
-    clientHost,
-    protocolType: CONSUMER_PROTOCOL_TYPE,
-    rebalanceTimeoutMs,
-    sessionTimeoutMs,
-    protocols,
-    assignment: new Uint8Array(0),
-    joinToken: undefined,
-    syncToken: undefined,
-    isNew: false,
-    sessionEndsMs: nowMs + sessionTimeoutMs
-  }
 }

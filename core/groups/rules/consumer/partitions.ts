@@ -22,26 +22,20 @@ export const NOTHING_HELD: HeldPartitions = new Map()
 export const isSameList = <Item extends number | string>(a: ReadonlyArray<Item>, b: ReadonlyArray<Item>): boolean =>
   a === b || (a.length === b.length && a.every((item, index) => item === b[index]))
 
-export const isSamePartitions = (a: TopicPartitions, b: TopicPartitions): boolean => {
-  if (a === b) return true
-  if (a.size !== b.size) return false
-  for (const [topicId, partitions] of a) {
-    const others = b.get(topicId)
-    if (others === undefined || !isSameList(partitions, others)) return false
-  }
-  return true
-}
+const isSameMap = <Value>(
+  a: ReadonlyMap<Uuid, Value>,
+  b: ReadonlyMap<Uuid, Value>,
+  isSame: (one: Value, other: Value) => boolean
+): boolean =>
+  a === b || (a.size === b.size && a.entries().every(([id, value]) => b.has(id) && isSame(value, b.get(id)!)))
 
-export const isSameHeld = (a: HeldPartitions, b: HeldPartitions): boolean => {
-  if (a === b) return true
-  if (a.size !== b.size) return false
-  for (const [topicId, { partitions, since }] of a) {
-    const other = b.get(topicId)
-    if (other === undefined || !isSameList(partitions, other.partitions) || !isSameList(since, other.since))
-      return false
-  }
-  return true
-}
+export const isSamePartitions = (a: TopicPartitions, b: TopicPartitions): boolean => isSameMap(a, b, isSameList)
+
+export const isSameHeld = (a: HeldPartitions, b: HeldPartitions): boolean =>
+  isSameMap(a, b, (one, other) => isSameList(one.partitions, other.partitions) && isSameList(one.since, other.since))
+
+export const withoutEpochs = (held: HeldPartitions): TopicPartitions =>
+  new Map(Array.from(held, ([topicId, { partitions }]) => [topicId, partitions]))
 
 export const heldSince = (partitions: TopicPartitions, epoch: number): HeldPartitions => {
   const held = new Map<Uuid, Held>()

@@ -72,8 +72,7 @@ const dropUnsubscribed = (step: Step): boolean => {
 
 const joined = (a: Held | undefined, b: Held): Held => {
   if (a === undefined) return b
-  const all = [...a.partitions.entries()].map(([index, partition]) => [partition, a.since[index]!] as const)
-  for (const [index, partition] of b.partitions.entries()) all.push([partition, b.since[index]!])
+  const all = [a, b].flatMap(({ partitions, since }) => partitions.map((each, at) => [each, since[at]!] as const))
   all.sort(([one], [other]) => one - other)
   return { partitions: all.map(([partition]) => partition), since: all.map(([, since]) => since) }
 }
@@ -98,10 +97,7 @@ const advance = (step: Step): boolean => {
   let hasUnreleased = false
   for (const [topicId, partitions] of wanted) {
     // Partitions that this member was itself revoking count as free, so it can get them back.
-    const free = partitions.filter((partition) => {
-      const holder = group.holderOf(topicId, partition)
-      return holder === undefined || holder === member
-    })
+    const free = partitions.filter((partition) => group.isFreeFor(member, topicId, partition))
     if (free.length < partitions.length) hasUnreleased = true
     if (free.length === 0) continue
     assigned.set(topicId, joined(kept.get(topicId), { partitions: free, since: free.map(() => epoch) }))

@@ -17,6 +17,7 @@ import { rangeAssignor } from "./range-assignor.ts"
 import { type TopicPatterns } from "./topic-patterns.ts"
 import { uniformAssignor } from "./uniform-assignor.ts"
 import { isSameList } from "./partitions.ts"
+import { Tally } from "#core/model/collections/tally.ts"
 
 const assignors: Record<AssignorName, Assignor> = { uniform: uniformAssignor, range: rangeAssignor }
 
@@ -24,7 +25,7 @@ export interface KnownTopics {
   readonly topics: GroupTopics
   readonly patterns: TopicPatterns
   /** Increases with each change of topics. */
-  readonly version: number
+  version: number
   /** See `GroupSettings.filtersTopics`. */
   readonly isFiltered: boolean
 }
@@ -117,13 +118,10 @@ export const assignorOf = (
   { assignors: names }: ConsumerGroupSettings,
   requester?: ConsumerMember
 ): AssignorName => {
-  const votes = new Map<string, number>()
-  for (const { serverAssignor } of group.members.values()) {
-    if (serverAssignor !== null) votes.set(serverAssignor, (votes.get(serverAssignor) ?? 0) + 1)
-  }
-  const votesFor = (name: string): number => votes.get(name) ?? 0
-  let chosen = names.find((name) => name === requester?.serverAssignor && votesFor(name) === 1) ?? names[0]!
-  for (const name of names) if (votesFor(name) > votesFor(chosen)) chosen = name
+  const votes = new Tally<string | null>()
+  for (const { serverAssignor } of group.members.values()) votes.add(serverAssignor, 1)
+  let chosen = names.find((name) => name === requester?.serverAssignor && votes.of(name) === 1) ?? names[0]!
+  for (const name of names) if (votes.of(name) > votes.of(chosen)) chosen = name
   return chosen
 }
 
@@ -171,12 +169,8 @@ const topicLists = (known: KnownTopics): ((member: ConsumerMember) => ReadonlyAr
     const key = matchKeyOf(known, member)
     const ofNames = lists.getOrInsertComputed(topicNames, () => new Map())
     return ofNames.getOrInsertComputed(key, () => {
-      const ids = new Set<Uuid>()
-      for (const name of [...topicNames, ...matchedBy(known, member)]) {
-        const topic = known.topics.topicByName(name)
-        if (topic !== undefined) ids.add(topic.topicId)
-      }
-      return [...ids].toSorted()
+      const names = [...topicNames, ...matchedBy(known, member)]
+      return [...new Set(names.flatMap((name) => known.topics.topicByName(name)?.topicId ?? []))].sort()
     })
   }
 }

@@ -17,7 +17,8 @@ type Names = ReadonlyArray<Pick<GroupTopic, "name">>
 
 class TopicPattern {
   private readonly regex: RE2JS
-  private readonly matched = new Set<string>()
+  /** The matching topic names, which are complete once `isResolved` is true. Some may since have been deleted. */
+  readonly topics = new Set<string>()
   /** The names that have not been tried yet. The first list continues at index `next`. No list is empty. */
   private readonly toTry: Array<Names> = []
   private next = 0
@@ -33,14 +34,6 @@ class TopicPattern {
     return this.toTry.length === 0
   }
 
-  /**
-   * The matching topic names. The set is complete once `isResolved` is true. Some of these topics may since have been
-   * deleted.
-   */
-  get topics(): ReadonlySet<string> {
-    return this.matched
-  }
-
   add(names: Names): void {
     if (names.length > 0) this.toTry.push(names)
   }
@@ -53,7 +46,7 @@ class TopicPattern {
     for (; count < countMax && !this.isResolved; count += 1) {
       const names = this.toTry[0]!
       const { name } = names[this.next]!
-      if (this.regex.matches(name)) this.matched.add(name)
+      if (this.regex.matches(name)) this.topics.add(name)
       this.next += 1
       if (this.next < names.length) continue
       this.toTry.shift()
@@ -69,8 +62,8 @@ class TopicPattern {
       this.toTry.length = this.next = 0
       this.add(topics.topics())
     }
-    if (this.matched.size <= topicCount) return
-    for (const name of this.matched) if (topics.topicByName(name) === undefined) this.matched.delete(name)
+    if (this.topics.size <= topicCount) return
+    for (const name of this.topics) if (topics.topicByName(name) === undefined) this.topics.delete(name)
   }
 }
 
@@ -131,16 +124,11 @@ export class TopicPatterns {
    */
   acquire(source: string): void {
     if (source === "") return
-    const known = this.bySource.get(source)
-    if (known !== undefined) {
-      known.users += 1
-      return
-    }
-    const regex = this.compile(source)
-    const isValid = typeof regex !== "string"
-    const pattern = new TopicPattern(isValid ? regex : NOTHING, isValid ? this.topics.topics() : [])
-    pattern.users = 1
-    this.bySource.set(source, pattern)
+    const pattern = this.bySource.getOrInsertComputed(source, () => {
+      const regex = this.compile(source)
+      return typeof regex === "string" ? new TopicPattern(NOTHING, []) : new TopicPattern(regex, this.topics.topics())
+    })
+    pattern.users += 1
   }
 
   /** Removes a subscriber. */

@@ -11,9 +11,10 @@
  */
 import { groupLimits } from "#core/groups/rules/limits.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
-import { type GroupEvent, heartbeatRefusal, joinRefusal, syncRefusal } from "../group-event.ts"
-import { type ResponseAction, type ConsumerGroup } from "./consumer-group.ts"
+import { type GroupEvent } from "../group-event.ts"
+import { type ConsumerGroup } from "./consumer-group.ts"
 import { encodeRecord } from "./consumer-records.ts"
+import { type ResponseAction } from "../group-types.ts"
 
 /**
  * Finishes an event. It sends the responses, or queues them until the group's changes are in the log. It also writes
@@ -30,7 +31,7 @@ export const endConsumerEvent = (
     if (waiting === undefined) event.actions.push(response)
     else if (group.waitingForWrite.length + group.waitingForNext.length < groupLimits.groupResponsesWaitingMax) {
       waiting.push(response)
-    } else event.actions.push(failed(response, errorCodes.COORDINATOR_NOT_AVAILABLE))
+    } else event.respond([response], errorCodes.COORDINATOR_NOT_AVAILABLE)
   }
   write(event, group)
   event.schedule(group)
@@ -50,16 +51,13 @@ const write = (event: GroupEvent, group: ConsumerGroup): void => {
   group.waitingForWrite = group.waitingForNext
   group.waitingForNext = []
   group.writeAgainMs = Infinity
-  event.write(group, records)
+  event.write(group, records, { kind: "records" })
 }
 
 /** Called when the entry is in the log, or has failed. */
 export const writeConfirmed = (event: GroupEvent, group: ConsumerGroup, errorCode: number): void => {
-  const responses = group.waitingForWrite
-  group.waitingForWrite = []
-  if (errorCode === errorCodes.NONE) event.actions.push(...responses)
-  else {
-    for (const response of responses) event.actions.push(failed(response, errorCode))
+  event.respond(group.waitingForWrite.splice(0), errorCode)
+  if (errorCode !== errorCodes.NONE) {
     for (const key of group.writing!) group.dirty.add(key)
     group.writeAgainMs = event.nowMs + groupLimits.groupWriteRetryMs
     group.wakeBy(group.writeAgainMs)
@@ -69,25 +67,5 @@ export const writeConfirmed = (event: GroupEvent, group: ConsumerGroup, errorCod
 
 /** Fails all waiting requests with this error. */
 export const failWaiting = (event: GroupEvent, group: ConsumerGroup, errorCode: number): void => {
-  for (const response of [...group.waitingForWrite, ...group.waitingForNext])
-    event.actions.push(failed(response, errorCode))
-  group.waitingForWrite = []
-  group.waitingForNext = []
-}
-
-export const failed = (action: ResponseAction, errorCode: number): ResponseAction => {
-  const { token } = action
-  switch (action.kind) {
-    case "consumerHeartbeatResponse":
-      return { ...action, response: heartbeatRefusal(errorCode, null) }
-    case "joinResponse":
-      return { ...action, response: joinRefusal(errorCode, action.response.memberId) }
-    case "syncResponse":
-      return { ...action, response: syncRefusal(errorCode) }
-    case "leaveResponse":
-      return { ...action, response: { errorCode, members: [] } }
-    case "heartbeatResponse":
-    case "deleteResponse":
-      return { kind: action.kind, token, errorCode }
-  }
+  event.respond([...group.waitingForWrite.splice(0), ...group.waitingForNext.splice(0)], errorCode)
 }

@@ -1,5 +1,5 @@
-/** Kafka's default group settings, for tests. */
-import { type ConsumerGroupSettings } from "#core/groups/rules/consumer/consumer-types.ts"
+/** Kafka's default group settings and an empty list of topics, for tests. */
+import { type ConsumerGroupSettings, type GroupTopics } from "#core/groups/rules/consumer/consumer-types.ts"
 import { type GroupSettings } from "#core/groups/rules/group-types.ts"
 
 export const defaultConsumerGroupSettings: ConsumerGroupSettings = {
@@ -17,4 +17,10 @@ export const defaultGroupSettings: GroupSettings = {
   sessionTimeoutMinMs: 6_000,
   sessionTimeoutMaxMs: 1_800_000,
   consumerGroup: () => defaultConsumerGroupSettings
+}
+
+export const noTopics: GroupTopics = {
+  topicByName: () => undefined,
+  topicById: () => undefined,
+  topics: () => []
 }

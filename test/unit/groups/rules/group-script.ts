@@ -19,7 +19,7 @@ import { type ClassicGroup } from "#core/groups/rules/classic-group.ts"
 import { Groups } from "#core/groups/rules/groups.ts"
 import { errorCodes, errorName } from "#core/protocol/error-codes.ts"
 import { GroupLog, type Persist } from "./group-log.ts"
-import { defaultGroupSettings } from "./default-settings.ts"
+import { defaultGroupSettings, noTopics } from "./default-settings.ts"
 
 export const GROUP = "g"
 export const bytes = (text: string): Uint8Array => Buffer.from(text)
@@ -53,7 +53,7 @@ export class GroupScript {
 
   constructor(settings: Partial<GroupSettings> = {}) {
     this.settings = { ...defaultGroupSettings, ...settings }
-    this.groups = new Groups(this.settings)
+    this.groups = new Groups(this.settings, noTopics)
   }
 
   join(fields: JoinFields = {}): RequestToken {
@@ -149,7 +149,7 @@ export class GroupScript {
   takeOver(): void {
     this.take(this.groups.unload())
     this.wakes.clear()
-    this.groups = new Groups(this.settings)
+    this.groups = new Groups(this.settings, noTopics)
     for (const [groupId, records] of this.log.groups) this.take(this.groups.load(groupId, records, this.nowMs))
   }
 

@@ -11,7 +11,7 @@ import { scaled, testSeed } from "../../../support/random-runs.ts"
 import { type Persist } from "./group-log.ts"
 import { type Asked, WalkChecker } from "./walk-checker.ts"
 import { type ClientKind, type ClientWorld, PARTITIONS, REBALANCE_MS, WalkClient } from "./walk-client.ts"
-import { defaultGroupSettings } from "./default-settings.ts"
+import { defaultGroupSettings, noTopics } from "./default-settings.ts"
 import { Walk } from "./walk.ts"
 
 const GROUPS = ["g0", "g1"]
@@ -27,7 +27,7 @@ type Answered = Extract<GroupAction, { token: number }>
 class ClassicWalk extends Walk implements ClientWorld {
   readonly checker = new WalkChecker()
   readonly clients: Array<WalkClient> = []
-  groups = new Groups(settings)
+  groups = new Groups(settings, noTopics)
   private readonly callbacks = new Map<number, (action: Answered) => void>()
   private lastToken = 0
 
@@ -144,7 +144,7 @@ class ClassicWalk extends Walk implements ClientWorld {
 
   protected makeSuccessor(): Groups {
     this.checker.coordinator += 1
-    return new Groups(settings)
+    return new Groups(settings, noTopics)
   }
 
   protected trouble(): void {

@@ -140,7 +140,7 @@ const checkGroup = (group: ClassicGroup): void => {
     if (member.joinToken !== undefined) waiting += 1
     bytes += memberBytes(member)
     if (member.syncToken !== undefined) assert.strictEqual(state, "CompletingRebalance", "a sync waits for a leader")
-    if (member.instanceId !== null) assert.strictEqual(group.memberOfInstance(member.instanceId), member.memberId)
+    if (member.instanceId !== null) assert.strictEqual(group.memberOfInstance(member.instanceId), member)
   }
   for (const memberId of pendingMembers.keys()) bytes += groupLimits.groupMemberBytes + 2 * memberId.length
   assert.strictEqual(group.waitingForJoinCount, waiting, "joins that wait")
