@@ -53,11 +53,7 @@ export interface WantedPartition {
  */
 export const wantedOf = (
   state: PartitionState,
-  {
-    offset,
-    bytesMax,
-    isCommittedOnly
-  }: { readonly offset: number; readonly bytesMax: number; readonly isCommittedOnly: boolean }
+  { offset, bytesMax, isCommittedOnly }: Pick<WantedPartition, "offset" | "bytesMax"> & { isCommittedOnly: boolean }
 ): WantedPartition => {
   if (!isCommittedOnly) return { state, offset, bytesMax }
   const endOffset = lastStableOffsetOf(state)

@@ -277,11 +277,8 @@ export class FetchSessions {
     if (session.partitions.size === 0) {
       this.#remove(session)
       // The session has become empty, so this is its last request.
-      return this.#begin(request, {
-        principal: session.principal,
-        usesTopicIds: session.usesTopicIds,
-        wantsSession: false
-      })
+      const { principal, usesTopicIds } = session
+      return this.#begin(request, { principal, usesTopicIds, wantsSession: false })
     }
     this.#sessions.delete(session.id)
     this.#sessions.set(session.id, session)

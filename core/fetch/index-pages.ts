@@ -190,9 +190,8 @@ const make = Effect.gen(function* () {
     load: (partition, offset) =>
       retryAfterSwap(partition, () => {
         const span = generationAt(partition, offset)
-        return Effect.map(load(state, runPagesOf(partition, span.generation), offset), (page) =>
-          currentPart(page, span)
-        )
+        const pages = runPagesOf(partition, span.generation)
+        return Effect.map(load(state, pages, offset), (page) => currentPart(page, span))
       }),
     loadAborts: (partition, offset) => load(state, abortPagesOf(partition), offset),
     expect: (partition, offset) =>
@@ -310,16 +309,12 @@ const keep = (state: State, pages: PageSet, page: StoredPage): void => {
   state.bytes += page.memoryBytes
   for (const [oldest, cached] of state.pages) {
     if (state.bytes <= state.bytesMax) return
-    evict(state, oldest, cached)
+    state.pages.delete(oldest)
+    state.bytes -= cached.page.memoryBytes
+    const siblings = state.bases.get(cached.partitionKey)!
+    siblings.splice(siblings.indexOf(cached.page.baseOffset), 1)
+    if (siblings.length === 0) state.bases.delete(cached.partitionKey)
   }
-}
-
-const evict = (state: State, key: string, { page, partitionKey }: Cached): void => {
-  state.pages.delete(key)
-  state.bytes -= page.memoryBytes
-  const bases = state.bases.get(partitionKey)!
-  bases.splice(bases.indexOf(page.baseOffset), 1)
-  if (bases.length === 0) state.bases.delete(partitionKey)
 }
 
 /** Waits for the partition's in-flight reads, and starts a new read if the page is still not cached. */
@@ -376,13 +371,13 @@ const query = Effect.fnUntraced(function* <Page extends StoredPage>(
     failUnreadable(state, partition, { reason: "Unavailable", offset, cause })
   )
   if (row === undefined) return undefined
-  const decoded = decode(pages, row)
+  const decoded = Result.try(() => pages.decode(row))
   const isOfPartition = row.topicId === request.topicId && row.partition === request.partition
-  if (!(decoded instanceof Error) && isOfPartition) {
-    keep(state, pages, decoded)
-    return decoded
+  if (Result.isSuccess(decoded) && isOfPartition) {
+    keep(state, pages, decoded.success)
+    return decoded.success
   }
-  const cause = decoded instanceof Error ? decoded : new Error(`the row belongs to partition ${row.partition}`)
+  const cause = Result.isFailure(decoded) ? decoded.failure : new Error(`the row belongs to partition ${row.partition}`)
   return yield* failUnreadable(state, partition, { reason: "Damaged", offset: row.baseOffset, cause })
 })
 
@@ -405,15 +400,6 @@ const failingFast = Effect.fnUntraced(function* <A>(state: State, read: Effect.E
     Effect.map(monotonicMs, (atMs) => (state.unavailable = { atMs, error }))
   )
 })
-
-const decode = <Page extends StoredPage>(pages: PageSet<Page>, row: IndexPage): Page | Error => {
-  try {
-    return pages.decode(row)
-  } catch (error) {
-    if (error instanceof Error) return error
-    throw error
-  }
-}
 
 /**
  * Fails with IndexPageUnreadable and logs it, with one rate limit for all partitions. It logs nothing for a deleted

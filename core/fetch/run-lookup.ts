@@ -3,7 +3,17 @@ import { Effect } from "effect"
 import { type PartitionState, type RunRef } from "#core/log/state/log-state.ts"
 import { type IndexPages, type IndexPageUnreadable } from "./index-pages.ts"
 import { type OffsetRange } from "#core/log/format/partition.ts"
-import { bytePositionInPage } from "#core/log/checkpoint/index-page.ts"
+import { bytePositionInPage, type DecodedPage } from "#core/log/checkpoint/index-page.ts"
+
+/** Works like `pages.load`, but costs less for a cached page. */
+export const readPageAt = (
+  pages: IndexPages["Service"],
+  partition: PartitionState,
+  offset: number
+): Effect.Effect<DecodedPage, IndexPageUnreadable> => {
+  const cached = pages.cached(partition, offset)
+  return cached === undefined ? pages.load(partition, offset) : Effect.succeed(cached)
+}
 
 /** The offset must be between the partition's log start and its high watermark. */
 export const loadRunAt = Effect.fnUntraced(function* (
@@ -38,9 +48,8 @@ export const readBytePosition = (
   offset: number
 ): Effect.Effect<number, IndexPageUnreadable> => {
   if (offset >= state.residentOffset) return Effect.succeed(state.bytePositionOf(offset))
-  const known = pages.cached(state, offset)
   return Effect.map(
-    known === undefined ? pages.load(state, offset) : Effect.succeed(known),
+    readPageAt(pages, state, offset),
     (page) => bytePositionInPage(page, offset) ?? state.logStartPosition
   )
 }

@@ -24,29 +24,22 @@ import { trackLimit } from "#core/telemetry/limit-usage.ts"
 import { type Hold } from "#core/server/request.ts"
 import { BlockPeers } from "./cache/block-peers.ts"
 import { type BlockAddress, blockKeyOf, blockOf, handOver, type NeededRun, totalBytesOf } from "./cache/blocks.ts"
-import { BucketReads, isUnreadable } from "./cache/bucket-reads.ts"
+import { BucketReads, isUnreadable, type LoadedRun } from "./cache/bucket-reads.ts"
 import { CachedBlock } from "./cache/cached-block.ts"
 import { fetchLimits } from "./limits.ts"
-import { OwnerReads } from "./cache/owner-reads.ts"
 import { type Covered, ReadAhead, type RunsOfBlock, SequentialReads } from "./cache/read-ahead.ts"
-import { makeReadCounters, ReadCache, type ReadCounters } from "./cache/read-cache.ts"
+import { ReadCache } from "./cache/read-cache.ts"
 import { ReadLimiter } from "./cache/read-limiter.ts"
 import { ReadPolicy } from "./cache/read-policy.ts"
 import { readInlineRun } from "./run-bytes.ts"
 import { RunLoads } from "./cache/run-loads.ts"
 import { withHold } from "./cache/shared-load.ts"
+import { ReadCounters } from "./cache/read-parts.ts"
 
 export interface RunReaderOptions {
   /** The setting `cache.bytes`. */
   readonly cacheBytes: number
 }
-
-/** The returned bytes stay valid until `hold` releases them. */
-type Serve = (
-  block: BlockAddress,
-  runs: ReadonlyArray<NeededRun>,
-  hold: Hold
-) => Effect.Effect<Buffer, SegmentUnreadable>
 
 export class RunReader extends Context.Service<
   RunReader,
@@ -56,8 +49,12 @@ export class RunReader extends Context.Service<
      * otherwise as an Effect. The bytes must not be modified, and `use` must retain or copy what it keeps.
      */
     readonly read: <A>(run: RunRef, use: (bytes: Buffer) => A) => A | Effect.Effect<A, SegmentUnreadable>
-    /** Returns the verified, stored bytes of some runs of a block for another agent, in the given order. */
-    readonly serveRuns: Serve
+    /** Returns the verified, stored bytes of some runs for another agent, in the given order. `hold` releases them. */
+    readonly serveRuns: (
+      block: BlockAddress,
+      runs: ReadonlyArray<NeededRun>,
+      hold: Hold
+    ) => Effect.Effect<Buffer, SegmentUnreadable>
     /** Caches the stored bytes of a block that this agent has written. The caller's reference ends. */
     readonly putWritten: (block: BlockAddress, bytes: Buffer) => void
     /** Records a read of a partition, and returns whether it continues an earlier read. */
@@ -93,37 +90,17 @@ const make = Effect.fnUntraced(function* ({
   const nowMs = (): number => monotonicMsOf(clock)
   const cache = new ReadCache(cacheBytes, nowMs)
   yield* Effect.addFinalizer(() => Effect.sync(() => cache.close()))
-  const counters = makeReadCounters(cache.counters)
+  const counters = new ReadCounters(cache.counters)
   const policy = new ReadPolicy(cacheBytes, () => clock.currentTimeMillisUnsafe(), peers.region)
   const bucketLimiter = new ReadLimiter(cache, { reads: limits.blockReadsInFlight, bytes: cacheBytes / 2 })
   const peerLimiter = new ReadLimiter(cache, { reads: fetchLimits.ownerRequestsInFlight, bytes: cacheBytes / 4 })
   yield* trackLimit("block_reads", () => Math.max(bucketLimiter.usage, peerLimiter.usage))
-  const buckets = new BucketReads({
-    store,
-    cache,
-    policy,
-    limiter: bucketLimiter,
-    counters,
-    workers: yield* Workers,
-    scope
-  })
-  const owners = new OwnerReads({ peers, cache, limiter: peerLimiter, counters })
-  const loads = new RunLoads({ buckets, owners, cache, policy, counters, nowMs, scope })
-  const ahead = new ReadAhead({ loads, cache, policy, bucketLimiter, peerLimiter, counters })
+  const workers = yield* Workers
+  const parts = { store, peers, cache, policy, bucketLimiter, peerLimiter, counters, workers, nowMs, scope }
+  const buckets = new BucketReads(parts)
+  const loads = new RunLoads(parts, buckets)
+  const ahead = new ReadAhead(parts, loads)
   const sequential = new SequentialReads()
-
-  const counted =
-    (serve: Serve): Serve =>
-    (block, runs, hold) =>
-      Effect.suspend(() => {
-        const isCached = cache.has(blockKeyOf(block))
-        return Effect.map(serve(block, runs, hold), (bytes) => {
-          counters.blocksServed++
-          counters.blockBytesServed += bytes.length
-          if (isCached) counters.blocksServedFromCache++
-          return bytes
-        })
-      })
 
   return RunReader.of({
     read: (run, use) => {
@@ -133,7 +110,19 @@ const make = Effect.fnUntraced(function* ({
       cache.counters[isHit ? "hits" : "misses"]++
       return cached === undefined ? loads.load(run, use) : use(cached)
     },
-    serveRuns: counted(copyRunsFrom(buckets)),
+    serveRuns: (block, runs, hold) =>
+      withHold((holdSources) => {
+        const isCached = cache.has(blockKeyOf(block))
+        return Effect.flatMap(buckets.loadRuns(block, runs, holdSources), (loaded) => {
+          const failure = loaded.values().find(isUnreadable)
+          if (failure !== undefined) return Effect.fail(failure)
+          const bytes = handOver(copyRuns(runs, loaded), hold)
+          counters.blocksServed++
+          counters.blockBytesServed += bytes.length
+          if (isCached) counters.blocksServedFromCache++
+          return Effect.succeed(bytes)
+        })
+      }),
     putWritten: (block, bytes) => {
       const key = blockKeyOf(block)
       cache.put(key, new CachedBlock(bytes, block.byteOffset))
@@ -153,21 +142,14 @@ const make = Effect.fnUntraced(function* ({
 })
 
 /** Copies the runs, because a view of a cached block would change if a local reader stamped it before it is sent. */
-const copyRunsFrom =
-  (buckets: BucketReads): Serve =>
-  (block, runs, hold) =>
-    withHold((holdSources) =>
-      Effect.flatMap(buckets.loadRuns(block, runs, holdSources), (loaded) => {
-        const failure = loaded.values().find(isUnreadable)
-        if (failure !== undefined) return Effect.fail(failure)
-        const copies = bufferPool.allocate(totalBytesOf(runs))
-        let at = 0
-        for (const run of runs) {
-          const source = loaded.get(run) as CachedBlock | Buffer
-          const target = copies.subarray(at, (at += run.byteLength))
-          if (source instanceof CachedBlock) source.copyRunAsStored(run, target)
-          else copyInto(target, 0, source)
-        }
-        return Effect.succeed(handOver(copies, hold))
-      })
-    )
+const copyRuns = (runs: ReadonlyArray<NeededRun>, loaded: ReadonlyMap<NeededRun, LoadedRun>): Buffer => {
+  const copies = bufferPool.allocate(totalBytesOf(runs))
+  let at = 0
+  for (const run of runs) {
+    const source = loaded.get(run) as CachedBlock | Buffer
+    const target = copies.subarray(at, (at += run.byteLength))
+    if (source instanceof CachedBlock) source.copyRunAsStored(run, target)
+    else copyInto(target, 0, source)
+  }
+  return copies
+}

@@ -23,12 +23,12 @@ import { type TimestampedOffset, type TimestampLookup, timestampLookupJob } from
 import { bufferPool } from "#core/model/memory/buffer-pool.ts"
 import { runRecordJob } from "#core/runtime/record-jobs.ts"
 import { withHold } from "./cache/shared-load.ts"
-import { type DecodedPage } from "#core/log/checkpoint/index-page.ts"
 import { type IndexPages, IndexPageUnreadable } from "./index-pages.ts"
 import { type Runs } from "./fetch-plan.ts"
 import { fetchLimits } from "./limits.ts"
 import { sliceRun } from "./run-bytes.ts"
 import { type RunReader } from "./run-reader.ts"
+import { readPageAt, loadRunAt } from "./run-lookup.ts"
 
 export interface SearchServices {
   readonly log: CommitLog["Service"]
@@ -159,7 +159,7 @@ const skipPages = Effect.fnUntraced(function* (services: SearchServices, walk: W
   const { state, timestampMs } = walk
   if (walk.nextOffset > 0) {
     // In the page that contains the log start, consider only the runs from the log start onwards.
-    const first = yield* readPageAt(services, state, walk.nextOffset)
+    const first = yield* readPageAt(pages, state, walk.nextOffset)
     if (firstLateRun(first.runs, walk.nextOffset, timestampMs) !== undefined) return
     walk.nextOffset = first.nextOffset
     if (walk.nextOffset >= state.residentOffset) return
@@ -167,18 +167,9 @@ const skipPages = Effect.fnUntraced(function* (services: SearchServices, walk: W
   const { residentOffset } = state
   const page = yield* pages.firstSince(state, { timestampMs, fromOffset: walk.nextOffset })
   const isBelow = page !== undefined && page.baseOffset < residentOffset
-  if (!isBelow) yield* readPageAt(services, state, residentOffset - 1)
+  if (!isBelow) yield* readPageAt(pages, state, residentOffset - 1)
   walk.nextOffset = Math.max(walk.nextOffset, isBelow ? page.baseOffset : residentOffset)
 })
-
-const readPageAt = (
-  { pages }: SearchServices,
-  state: PartitionState,
-  offset: number
-): Effect.Effect<DecodedPage, IndexPageUnreadable> => {
-  const cached = pages.cached(state, offset)
-  return cached === undefined ? pages.load(state, offset) : Effect.succeed(cached)
-}
 
 /** Like `nextRun`, but passes the runs of abandoned segments, whose timestamps are still in the index. */
 const nextIntactRun = Effect.fnUntraced(function* (
@@ -204,7 +195,7 @@ const nextRun = Effect.fnUntraced(function* (
   while (walk.nextOffset < state.highWatermark) {
     if (walk.nextOffset >= state.residentOffset) return firstLateRun(state, walk.nextOffset, timestampMs)
     if (walk.pagesLeft === 0) return yield* tooFar(walk, `${fetchLimits.searchIndexPagesMax} pages`)
-    const page = yield* readPageAt(services, state, walk.nextOffset)
+    const page = yield* readPageAt(services.pages, state, walk.nextOffset)
     const run = firstLateRun(page.runs, walk.nextOffset, timestampMs)
     if (run !== undefined) return run
     walk.nextOffset = page.nextOffset
@@ -228,16 +219,15 @@ const firstLateRun = (runs: Runs, fromOffset: number, timestampMs: number): RunR
  * Fails a search that exceeded its limits. This happens only if runs claim timestamps that their records do not have,
  * or if very many runs are at the timestamp cap.
  */
-const tooFar = ({ state, nextOffset }: Walk, searched: string): Effect.Effect<never, IndexPageUnreadable> =>
-  Effect.fail(
-    new IndexPageUnreadable({
-      reason: "Damaged",
-      topicId: state.topic.topicId,
-      partition: state.partition,
-      offset: nextOffset,
-      cause: new Error(`found no matching record in ${searched} after the index reported a match`)
-    })
-  )
+const tooFar = ({ state, nextOffset }: Walk, searched: string): IndexPageUnreadable =>
+  unreadableAt(state, nextOffset, "Damaged", `found no matching record in ${searched} after the index reported a match`)
+
+const unreadableAt = (
+  { topic, partition }: PartitionState,
+  offset: number,
+  reason: IndexPageUnreadable["reason"],
+  why: string
+) => new IndexPageUnreadable({ reason, topicId: topic.topicId, partition, offset, cause: new Error(why) })
 
 /**
  * Finds the record with the largest timestamp at or after the log start. Ties go to the earliest record. Returns (-1,
@@ -256,16 +246,16 @@ export const withLargestTimestamp = Effect.fnUntraced(function* (
   if (wholeMs >= limits.timestampMsMax) {
     // The index caps timestamps at `timestampMsMax`, so it cannot tell which run at the cap has the largest one. Read
     // them all.
-    const latest = new LatestRecord(fromOffset)
-    yield* searchSince(services, state, limits.timestampMsMax, latest.search)
-    return latest.found ?? NOT_FOUND
+    return (
+      (yield* findLatest(fromOffset, (search) => searchSince(services, state, limits.timestampMsMax, search))) ??
+      NOT_FOUND
+    )
   }
   if (cut !== undefined && cut.maxTimestampMs >= wholeMs) {
-    const latest = new LatestRecord(fromOffset)
-    yield* searchRun(services, cut, Number.NEGATIVE_INFINITY, latest.search)
+    const latest = yield* findLatest(fromOffset, (search) => searchRun(services, cut, Number.NEGATIVE_INFINITY, search))
     // The run's max timestamp may belong to a record below the log start, so compare the timestamp of the record that
     // was actually found.
-    if (latest.found !== undefined && latest.found.timestampMs >= wholeMs) return latest.found
+    if (latest !== undefined && latest.timestampMs >= wholeMs) return latest
   }
   if (whole === undefined) return NOT_FOUND
   const search: Search = (batch) => lookUp({ batch, fromOffset })
@@ -286,31 +276,21 @@ const largestAroundGap = Effect.fnUntraced(function* (
   const gap = abandoned.gapAt(state, lost.nextOffset - 1) ?? lost
   let sinceMs = 0
   for (const offset of [gap.baseOffset - 1, state.highWatermark - 1].filter((each) => each >= logStartOffset)) {
-    const runs = offset >= state.residentOffset ? state : (yield* readPageAt(services, state, offset)).runs
-    const { segment, baseOffset, maxTimestampMs } = runs.run(runs.runIndexOf(offset))
+    const { segment, baseOffset, maxTimestampMs } = yield* loadRunAt(services.pages, state, offset)
     if (baseOffset >= logStartOffset && !abandoned.has(segment)) sinceMs = Math.max(sinceMs, maxTimestampMs)
   }
-  const latest = new LatestRecord(logStartOffset)
-  yield* searchSince(services, state, sinceMs, latest.search)
-  return latest.found ?? NOT_FOUND
+  return (yield* findLatest(logStartOffset, (search) => searchSince(services, state, sinceMs, search))) ?? NOT_FOUND
 })
 
-/**
- * Tracks the record with the largest timestamp among all batches passed to `search`. Ties go to the earliest record.
- */
-class LatestRecord {
-  found: TimestampedOffset | undefined
-  readonly #fromOffset: number
-
-  constructor(fromOffset: number) {
-    this.#fromOffset = fromOffset
-  }
-
-  readonly search: Search = (batch) =>
-    Effect.map(lookUp({ batch, fromOffset: this.#fromOffset }), (latest) => {
-      if (latest !== undefined && latest.timestampMs > (this.found?.timestampMs ?? -Infinity)) this.found = latest
+/** Finds the record with the largest timestamp among the batches that `scan` searches. Ties go to the earliest record. */
+const findLatest = <E>(fromOffset: number, scan: (search: Search) => Effect.Effect<unknown, E>) => {
+  let found: TimestampedOffset | undefined
+  const search: Search = (batch) =>
+    Effect.map(lookUp({ batch, fromOffset }), (latest) => {
+      if (latest !== undefined && latest.timestampMs > (found?.timestampMs ?? -Infinity)) found = latest
       return undefined
     })
+  return Effect.map(scan(search), () => found)
 }
 
 interface LatestRuns {
@@ -333,12 +313,12 @@ const latestRuns = Effect.fnUntraced(function* (
     const resident = latestOf(state, Math.max(fromOffset, residentOffset))
     if (fromOffset >= residentOffset) return resident
     // In the page that contains the log start, consider only the runs from the log start onwards.
-    const first = fromOffset === 0 ? undefined : yield* readPageAt(services, state, fromOffset)
+    const first = fromOffset === 0 ? undefined : yield* readPageAt(pages, state, fromOffset)
     const ofFirst = first === undefined ? undefined : latestOf(first.runs, fromOffset)
     const largest = yield* pages.largest(state, first?.nextOffset ?? 0)
     // The partition has offsets that are not in memory, so at least one page must exist. If the query found none,
     // reading the last page reports it as missing.
-    const page = largest ?? (yield* readPageAt(services, state, residentOffset - 1))
+    const page = largest ?? (yield* readPageAt(pages, state, residentOffset - 1))
     // A concurrent merge may have joined deleted records with those of this page. Their timestamps must not count.
     const hasDeleted = largest !== undefined && largest.baseOffset < fromOffset
     if (!hasDeleted && page.nextOffset <= state.highWatermark) {
@@ -347,23 +327,15 @@ const latestRuns = Effect.fnUntraced(function* (
     }
     // The page may also cover records that this agent has not applied yet. Those are already in the log, so wait for a
     // log barrier and try again.
-    if (attempt === LARGEST_ATTEMPTS_MAX) return yield* notApplied(state, page.nextOffset)
+    if (attempt === LARGEST_ATTEMPTS_MAX) {
+      const why = `index pages end at offset ${page.nextOffset}, but the log state ends at ${state.highWatermark}`
+      return yield* unreadableAt(state, state.highWatermark, "Unavailable", why)
+    }
     yield* log.barrier
   }
 })
 
 const LARGEST_ATTEMPTS_MAX = 3
-
-const notApplied = (state: PartitionState, nextOffset: number): Effect.Effect<never, IndexPageUnreadable> =>
-  Effect.fail(
-    new IndexPageUnreadable({
-      reason: "Unavailable",
-      topicId: state.topic.topicId,
-      partition: state.partition,
-      offset: state.highWatermark,
-      cause: new Error(`index pages end at offset ${nextOffset}, but the log state ends at ${state.highWatermark}`)
-    })
-  )
 
 /** Finds the runs with the largest timestamps, starting at the run that contains the offset. */
 const latestOf = (runs: Runs, fromOffset: number): LatestRuns => {

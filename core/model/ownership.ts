@@ -152,7 +152,7 @@ export const transition = (state: TopicOwnership, event: OwnershipEvent): TopicO
     case "lift":
       return withoutHold(state)
     case "seal":
-      return withSeal(state, event)
+      return withSeal(state, event.isDrained)
     case "release":
       return state.kind === "sealed" ? LOCAL : undefined
     case "roll-back":
@@ -176,10 +176,7 @@ const withoutHold = (state: TopicOwnership): TopicOwnership | undefined => {
   return state.kind === "promoting" ? { kind: "mirrored", link: { ...state.link, fence: state.hold.id } } : undefined
 }
 
-const withSeal = (
-  state: TopicOwnership,
-  { isDrained }: { readonly isDrained: boolean }
-): TopicOwnership | undefined => {
+const withSeal = (state: TopicOwnership, isDrained: boolean): TopicOwnership | undefined => {
   if (state.kind === "promoting") return { ...state, kind: "sealed", isDrained }
   return state.kind === "mirrored" && !isDrained ? { ...state, kind: "sealed", hold: undefined, isDrained } : undefined
 }

@@ -10,22 +10,20 @@
  */
 import { assert } from "./assert.ts"
 import { limits } from "./limits.ts"
-import { type Uuid } from "./uuid.ts"
+import { type Uuid, withVersion, versionOf, VERSION_DIGIT } from "./uuid.ts"
 
-const AT_VERSION = 12
-const AT_VARIANT = 16
+const REPLICA_DIGITS = 3
 
 /** `random` must be a version 4 UUID. */
 export const topicIdOf = (random: Uuid, replicationFactor: number): Uuid => {
   const isPossible = replicationFactor >= 1 && replicationFactor <= limits.replicationFactorMax
   assert(isPossible, `a topic must have 1 to ${limits.replicationFactorMax} replicas, not ${replicationFactor}`)
-  const declared = replicationFactor.toString(16).padStart(AT_VARIANT - AT_VERSION - 1, "0")
-  return `${random.slice(0, AT_VERSION)}8${declared}${random.slice(AT_VARIANT)}`
+  return withVersion(random, `8${replicationFactor.toString(16).padStart(REPLICA_DIGITS, "0")}`)
 }
 
 /** Returns the replication factor that the id encodes, or undefined for a topic that an older agent created. */
 export const declaredReplicasOf = (topicId: Uuid): number | undefined => {
-  if (topicId[AT_VERSION] !== "8") return undefined
-  const declared = Number.parseInt(topicId.slice(AT_VERSION + 1, AT_VARIANT), 16)
+  if (versionOf(topicId) !== "8") return undefined
+  const declared = Number.parseInt(topicId.slice(VERSION_DIGIT + 1, VERSION_DIGIT + 1 + REPLICA_DIGITS), 16)
   return declared >= 1 && declared <= limits.replicationFactorMax ? declared : undefined
 }

@@ -88,8 +88,7 @@ export class PlacementGate {
 
   #enqueue(topicId: Uuid, batches: ReadonlyArray<PendingBatch>, route: () => void): void {
     const delayed: Delayed = { batches, route, topicId, admitted: this.#targetOf(topicId), isConfirmed: undefined }
-    if (!this.#queues.has(topicId)) this.#queues.set(topicId, [])
-    this.#queues.get(topicId)!.push(delayed)
+    this.#queues.getOrInsert(topicId, []).push(delayed)
     if (this.#isPlacementKnown(topicId)) this.#settle(delayed, true)
     else this.#unconfirmed.push(delayed)
   }

@@ -24,6 +24,7 @@ import { PlacementGate } from "./placement-gate.ts"
 import { SegmentLane, type SegmentLaneOptions } from "./segment-lane.ts"
 import { type IsForwarded, type ProbeSource, type SharedIds, WriteForwarding } from "./write-forwarding.ts"
 import { clientWriterOf, makeLaneChoice } from "./write-policy.ts"
+import { sumOf } from "#core/model/collections/sum-of.ts"
 
 export class SegmentBuffer extends Context.Service<
   SegmentBuffer,
@@ -89,9 +90,7 @@ const make = Effect.fnUntraced(function* (options: SegmentLaneOptions, forClient
   const inFlight = (): ReadonlyArray<number> => Array.from(lanes.values(), (lane) => lane.inFlight)
   // The mirrors' buffer would replace the readings of the one that clients wait for.
   if (forClients !== undefined) {
-    yield* metrics.observe("meridian_segments_in_flight", () => [
-      { value: inFlight().reduce((sum, count) => sum + count, 0) }
-    ])
+    yield* metrics.observe("meridian_segments_in_flight", () => [{ value: sumOf(inFlight(), (count) => count) }])
     yield* trackLimit("segments_in_flight", () => Math.max(0, ...inFlight()) / options.segmentsInFlight)
   }
   const { append, markLost } = router

@@ -28,15 +28,8 @@ const matchOf = (stored: Buffer, offset: number, { batch, comparesTimestamps }: 
     if (comparesTimestamps && hasOwnTimes && expected.timestamp !== found.timestamp) return false
     if (isCarried) return digestOfRecord(expected, 0) === digestOfRecord(found, 0, found.headerCount - ORIGIN_HEADERS)
     // A batch can have millions of records, and a digest of each would take many seconds.
-    return (
-      found.bytes.compare(
-        expected.bytes,
-        expected.contentIndex,
-        expected.endIndex,
-        found.contentIndex,
-        found.endIndex
-      ) === 0
-    )
+    const { bytes, contentIndex, endIndex } = expected
+    return found.bytes.compare(bytes, contentIndex, endIndex, found.contentIndex, found.endIndex) === 0
   }
   expected.open(batch)
   let hasNext = expected.next()

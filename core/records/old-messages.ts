@@ -123,7 +123,8 @@ const readSized = (bytes: Buffer, at: number, end: number): Buffer | null => {
 
 /** Returns the messages inside a compressed message, with absolute offsets. */
 const unpack = (outer: Message, magic: number): ReadonlyArray<Message> => {
-  if (outer.value === null) throw new RecordError("malformed", `compressed message ${outer.offset} is empty`)
+  const malformed = (why: string) => new RecordError("malformed", `compressed message ${outer.offset} ${why}`)
+  if (outer.value === null) throw malformed("is empty")
   // Clients of format 0 wrote a wrong checksum into the header of LZ4 frames, and so did Kafka.
   const lz4Header = magic === 0 && outer.codec === CODEC_LZ4 ? "unchecked" : "checked"
   const plain = decompress(outer.codec, outer.value, limits.batchBytesUncompressedMax, lz4Header)
@@ -131,16 +132,13 @@ const unpack = (outer: Message, magic: number): ReadonlyArray<Message> => {
   for (let at = 0; at < plain.length;) {
     const message = readMessage(plain, at)
     if (message === undefined || message.codec !== CODEC_NONE) {
-      throw new RecordError(
-        "malformed",
-        `compressed message ${outer.offset} contains something other than complete messages`
-      )
+      throw malformed("contains something other than complete messages")
     }
     inner.push(message)
     at = message.end
   }
   const last = inner.at(-1)
-  if (last === undefined) throw new RecordError("malformed", `compressed message ${outer.offset} contains no messages`)
+  if (last === undefined) throw malformed("contains no messages")
   const base = magic === 0 ? 0 : outer.offset - last.offset
   const { timestampMs, timestampType } = outer
   const messages: Array<Message> = []
@@ -148,10 +146,7 @@ const unpack = (outer: Message, magic: number): ReadonlyArray<Message> => {
     const own = timestampType === "append" ? { timestampMs, timestampType } : {}
     const placed = { ...message, ...own, offset: base + message.offset }
     if (messages.length > 0 && !fits(placed, messages)) {
-      throw new RecordError(
-        "malformed",
-        `compressed message ${outer.offset} contains messages that do not fit into one batch`
-      )
+      throw malformed("contains messages that do not fit into one batch")
     }
     messages.push(placed)
   }

@@ -33,17 +33,14 @@ export const MATCH = 2
 export const SHORT_LITERALS_MAX = 60
 
 export interface SnappyBlocks {
-  readonly compressSync: (bytes: Buffer, options: SnappyOptions) => Buffer
+  readonly compressSync: (bytes: Buffer, options: typeof OPTIONS) => Buffer
 }
 
 /**
  * The output is copied into V8's memory, because buffers in the module's own memory are six times slower (143 against
  * 905 MB/s).
  */
-interface SnappyOptions {
-  readonly copyOutputData: boolean
-}
-const OPTIONS: SnappyOptions = { copyOutputData: true }
+const OPTIONS = { copyOutputData: true }
 
 export const compressSnappy = (native: SnappyBlocks, bytes: Buffer): Buffer => {
   const header = Buffer.alloc(XERIAL_HEADER_BYTES)

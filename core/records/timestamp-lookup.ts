@@ -10,42 +10,6 @@ export interface TimestampedOffset {
   readonly timestampMs: Int64
 }
 
-/** Returns the first record from `fromOffset` on whose timestamp is at least `timestampMs`. */
-export const firstRecordSince = (
-  batch: Buffer,
-  at: number,
-  { timestampMs, fromOffset }: { readonly timestampMs: Int64; readonly fromOffset: number }
-): TimestampedOffset | undefined => {
-  try {
-    cursor.open(batch, at)
-    while (cursor.next()) {
-      const found = cursor.exactTimestamp()
-      if (found >= timestampMs && cursor.offset >= fromOffset) return { offset: cursor.offset, timestampMs: found }
-    }
-    return undefined
-  } finally {
-    cursor.release()
-  }
-}
-
-/** Returns the record with the largest timestamp from `fromOffset` on. In a tie, the first one wins. */
-export const latestRecord = (batch: Buffer, at: number, fromOffset: number): TimestampedOffset | undefined => {
-  let offset = -1
-  let timestampMs: Int64 = Number.NEGATIVE_INFINITY
-  try {
-    cursor.open(batch, at)
-    while (cursor.next()) {
-      const found = cursor.exactTimestamp()
-      if (found <= timestampMs || cursor.offset < fromOffset) continue
-      offset = cursor.offset
-      timestampMs = found
-    }
-  } finally {
-    cursor.release()
-  }
-  return offset === -1 ? undefined : { offset, timestampMs }
-}
-
 export interface TimestampLookup {
   readonly batch: Buffer
   readonly fromOffset: number
@@ -53,15 +17,29 @@ export interface TimestampLookup {
   readonly timestampMs?: Int64
 }
 
+/** Returns the first record from `fromOffset` on whose timestamp is at least `timestampMs`, or is the largest. */
+export const findRecord = ({ batch, fromOffset, timestampMs }: TimestampLookup): TimestampedOffset | undefined => {
+  let offset = -1
+  let largestMs: Int64 = Number.NEGATIVE_INFINITY
+  try {
+    cursor.open(batch)
+    while (cursor.next()) {
+      const found = cursor.exactTimestamp()
+      if (found <= largestMs || cursor.offset < fromOffset) continue
+      offset = cursor.offset
+      largestMs = found
+      if (timestampMs !== undefined && found >= timestampMs) return { offset, timestampMs: found }
+    }
+  } finally {
+    cursor.release()
+  }
+  return offset === -1 || timestampMs !== undefined ? undefined : { offset, timestampMs: largestMs }
+}
+
 /** Returns a message if the batch is invalid. */
 export const timestampLookupJob: Job<TimestampLookup, OrProblem<TimestampedOffset | undefined>> = {
   name: "look up timestamp",
-  run: ({ batch, fromOffset, timestampMs }) =>
-    orRecordProblem(() =>
-      timestampMs === undefined
-        ? latestRecord(batch, 0, fromOffset)
-        : firstRecordSince(batch, 0, { timestampMs, fromOffset })
-    )
+  run: (lookup) => orRecordProblem(() => findRecord(lookup))
 }
 
 /** All calls share this cursor, because they are synchronous. */

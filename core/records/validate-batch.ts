@@ -26,7 +26,7 @@ import { CODEC_BY_NAME, CODEC_NONE, CODEC_ZSTD, type CodecName, isKnownCodec } f
 import { compress } from "./compression.ts"
 import { recordLimits } from "./limits.ts"
 import { RecordCursor } from "./record-cursor.ts"
-import { RecordError } from "./record-error.ts"
+import { RecordError, type RecordErrorReason } from "./record-error.ts"
 
 export interface BatchRules {
   /** The version of the Produce request. */
@@ -98,7 +98,7 @@ const TIMESTAMP_REFUSED = "one or more records have an invalid timestamp"
 
 /** Validates a partition's records. It never modifies them, and no input makes it throw. */
 export const validateProduced = (records: Buffer | null, rules: BatchRules): BatchCheck => {
-  if (records === null || records.length === 0) return refused(errorCodes.INVALID_RECORD, "there is no record batch")
+  if (records === null || records.length === 0) return invalid("there is no record batch")
   try {
     const batch = onlyBatch(records, rules)
     if (!Buffer.isBuffer(batch)) return batch
@@ -107,7 +107,7 @@ export const validateProduced = (records: Buffer | null, rules: BatchRules): Bat
     )
   } catch (cause) {
     if (!(cause instanceof RecordError)) throw cause
-    const refusal = refused(codeOf(cause), cause.message)
+    const refusal = refused(ERROR_CODES[cause.reason], cause.message)
     // These errors come from decompression, which may have used the whole limit.
     const isDecompressing = cause.reason === "too-large" || cause.reason === "corrupt-compression"
     return isDecompressing ? { ...refusal, uncompressedBytes: rules.uncompressedBytesMax } : refusal
@@ -126,9 +126,9 @@ const cursor = new RecordCursor("scratch")
 const onlyBatch = (records: Buffer, rules: BatchRules): Buffer | BatchRefused => {
   const length = batchBytesAt(records, 0)
   if (typeof length !== "number") return length
-  if (length === 0) return refused(errorCodes.INVALID_RECORD, "the record batch is truncated")
+  if (length === 0) return invalid("the record batch is truncated")
   if (batchHeader.magic(records, 0) !== batchHeader.MAGIC_V2) {
-    return refused(errorCodes.INVALID_RECORD, "only record batches of magic 2 are supported")
+    return invalid("only record batches of magic 2 are supported")
   }
   // The minimum batchLength guarantees that the attributes are present, but not the whole header. `checkEnvelope`
   // checks for the whole header.
@@ -137,8 +137,7 @@ const onlyBatch = (records: Buffer, rules: BatchRules): Buffer | BatchRefused =>
   }
   const following = batchBytesAt(records, length)
   if (typeof following !== "number") return following
-  if (following > 0)
-    return refused(errorCodes.INVALID_RECORD, "a request must have exactly one record batch per partition")
+  if (following > 0) return invalid("a request must have exactly one record batch per partition")
   return length === records.length ? records : records.subarray(0, length)
 }
 
@@ -148,32 +147,25 @@ const batchBytesAt = (records: Buffer, at: number): number | BatchRefused => {
   if (rest < batchHeader.BATCH_LENGTH_OVERHEAD_BYTES) return 0
   const length = records.readInt32BE(at + batchHeader.AT_BATCH_LENGTH)
   if (length < LEGACY_RECORD_BYTES_MIN) {
-    return refused(
-      errorCodes.CORRUPT_MESSAGE,
-      `batch length ${length} is below the minimum of ${LEGACY_RECORD_BYTES_MIN}`
-    )
+    return corrupt(`batch length ${length} is below the minimum of ${LEGACY_RECORD_BYTES_MIN}`)
   }
   if (rest < BYTES_UP_TO_MAGIC) return 0
   const magic = batchHeader.magic(records, at)
-  if (magic < 0 || magic > batchHeader.MAGIC_V2) {
-    return refused(errorCodes.CORRUPT_MESSAGE, `invalid magic ${magic} of a record batch`)
-  }
+  if (magic < 0 || magic > batchHeader.MAGIC_V2) return corrupt(`invalid magic ${magic} of a record batch`)
   const totalBytes = length + batchHeader.BATCH_LENGTH_OVERHEAD_BYTES
   return totalBytes > rest ? 0 : totalBytes
 }
 
 const checkEnvelope = (batch: Buffer, rules: BatchRules): BatchRefused | undefined => {
   const baseOffset = batchHeader.baseOffset(batch, 0)
-  if (baseOffset !== 0) return refused(errorCodes.INVALID_RECORD, `baseOffset must be 0, is ${baseOffset}`)
+  if (baseOffset !== 0) return invalid(`baseOffset must be 0, is ${baseOffset}`)
   if (batch.length > rules.maxBytes) return tooLarge(batch.length, rules)
   if (batch.length < batchHeader.BATCH_HEADER_BYTES) {
-    return refused(errorCodes.CORRUPT_MESSAGE, `the record batch has ${batch.length} bytes, less than its header`)
+    return corrupt(`the record batch has ${batch.length} bytes, less than its header`)
   }
   const stated = batchHeader.crc(batch, 0)
   const computed = batchHeader.computeCrc(batch, 0)
-  if (stated !== computed) {
-    return refused(errorCodes.CORRUPT_MESSAGE, `the record batch states crc ${stated}, its bytes have ${computed}`)
-  }
+  if (stated !== computed) return corrupt(`the record batch states crc ${stated}, its bytes have ${computed}`)
   const codec = batchHeader.codec(batch, 0)
   if (!isKnownCodec(codec)) return refused(errorCodes.UNKNOWN_SERVER_ERROR, `unknown compression type ${codec}`)
   return undefined
@@ -183,19 +175,13 @@ const checkHeader = (batch: Buffer): BatchRefused | undefined => {
   const offsetCount = batchHeader.offsetCount(batch, 0)
   const recordCount = batchHeader.recordCount(batch, 0)
   if (offsetCount <= 0 || recordCount <= 0 || offsetCount !== recordCount) {
-    return refused(
-      errorCodes.INVALID_RECORD,
+    return invalid(
       `the record batch states ${recordCount} records but ${offsetCount} offsets: they must be equal and above 0`
     )
   }
-  if (batchHeader.isControl(batch, 0)) {
-    return refused(errorCodes.INVALID_RECORD, "clients must not write control records")
-  }
+  if (batchHeader.isControl(batch, 0)) return invalid("clients must not write control records")
   if (isCarriedBatch(batch, 0)) {
-    return refused(
-      errorCodes.INVALID_RECORD,
-      `epoch ${CARRIED_EPOCH} is reserved in a batch without a producer id: use -1`
-    )
+    return invalid(`epoch ${CARRIED_EPOCH} is reserved in a batch without a producer id: use -1`)
   }
   return checkProducerFields(batch, 0)
 }
@@ -205,13 +191,9 @@ export const checkProducerFields = (batch: Buffer, at: number): BatchRefused | u
   const producerId = batchHeader.producerId(batch, at)
   if (producerId < 0) return undefined
   const baseSequence = batchHeader.baseSequence(batch, at)
-  if (baseSequence < 0) {
-    return refused(errorCodes.INVALID_RECORD, `producer ${producerId} needs a base sequence >= 0, has ${baseSequence}`)
-  }
+  if (baseSequence < 0) return invalid(`producer ${producerId} needs a base sequence >= 0, has ${baseSequence}`)
   // The largest safe integer is too large for the log, which stores the id plus one.
-  if (producerId >= Number.MAX_SAFE_INTEGER) {
-    return refused(errorCodes.INVALID_RECORD, `producer id ${producerId} was not issued by this cluster`)
-  }
+  if (producerId >= Number.MAX_SAFE_INTEGER) return invalid(`producer id ${producerId} was not issued by this cluster`)
   const producerEpoch = batchHeader.producerEpoch(batch, at)
   if (producerEpoch < 0) {
     return refused(errorCodes.INVALID_PRODUCER_EPOCH, `producer ${producerId} has epoch ${producerEpoch}, below 0`)
@@ -246,7 +228,7 @@ const checkRecords = (batch: Buffer, rules: BatchRules): BatchCheck => {
   cursor.open(batch, 0, { uncompressedBytesMax: rules.uncompressedBytesMax, timestamps: "own" })
   while (cursor.next()) {
     if (cursor.offsetDelta !== index) {
-      return refused(errorCodes.INVALID_RECORD, `record ${index} has offset delta ${cursor.offsetDelta}`)
+      return invalid(`record ${index} has offset delta ${cursor.offsetDelta}`)
     }
     const isKeyMissing = rules.isCompacted && cursor.keyStart < 0
     if (isKeyMissing || isAppendTimeWrong || !isTimestampInRange(cursor.timestamp, rules)) {
@@ -339,22 +321,18 @@ const recompressed = (batch: Buffer, rules: BatchRules): Buffer => {
   return copy
 }
 
-const codeOf = (error: RecordError): number => {
-  switch (error.reason) {
-    case "too-large":
-      return errorCodes.MESSAGE_TOO_LARGE
-    case "unsupported-codec":
-      return errorCodes.UNSUPPORTED_COMPRESSION_TYPE
-    case "corrupt-compression":
-      // Kafka returns the same code. CORRUPT_MESSAGE would make clients resend the same bytes forever.
-      return errorCodes.UNKNOWN_SERVER_ERROR
-    case "checksum":
-      return errorCodes.CORRUPT_MESSAGE
-    case "malformed":
-    case "truncated":
-      return errorCodes.INVALID_RECORD
-  }
+const ERROR_CODES: Readonly<Record<RecordErrorReason, number>> = {
+  "too-large": errorCodes.MESSAGE_TOO_LARGE,
+  "unsupported-codec": errorCodes.UNSUPPORTED_COMPRESSION_TYPE,
+  // Kafka returns the same code. CORRUPT_MESSAGE would make clients resend the same bytes forever.
+  "corrupt-compression": errorCodes.UNKNOWN_SERVER_ERROR,
+  checksum: errorCodes.CORRUPT_MESSAGE,
+  malformed: errorCodes.INVALID_RECORD,
+  truncated: errorCodes.INVALID_RECORD
 }
+
+const invalid = (message: string): BatchRefused => refused(errorCodes.INVALID_RECORD, message)
+const corrupt = (message: string): BatchRefused => refused(errorCodes.CORRUPT_MESSAGE, message)
 
 const tooLarge = (batchLength: number, rules: BatchRules): BatchRefused =>
   refused(

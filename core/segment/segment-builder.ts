@@ -25,6 +25,7 @@ import {
   type RunSummary,
   type TransactionStep
 } from "./run-summary.ts"
+import { type SegmentIdentity } from "./segment-key.ts"
 
 export interface SegmentBatch {
   readonly topicId: Uuid
@@ -120,10 +121,7 @@ export class SegmentBuilder {
   }
 
   /** Finishes the segment, in a buffer from `allocate`. It may be called only once. */
-  seal(
-    identity: { readonly segmentId: Uuid; readonly createdAtMs: number },
-    allocate?: (bytes: number) => Buffer
-  ): SealedSegment {
+  seal(identity: SegmentIdentity, allocate?: (bytes: number) => Buffer): SealedSegment {
     assert(!this.#sealed, "a segment must be sealed only once")
     assert(!this.isEmpty, "a segment must contain at least one batch")
     this.#sealed = true
@@ -167,45 +165,36 @@ export class SegmentBuilder {
     let run = partitions.get(entry.partition)
     if (run === undefined) {
       assertCount(entry.partition, "partition")
-      run = {
-        topicId: entry.topicId,
-        partition: entry.partition,
-        timestampType: entry.timestampType,
-        chunks: [],
-        summaries: [],
-        index: -1,
-        byteOffset: -1,
-        byteLength: 0,
-        offsetCount: 0,
-        maxTimestampMs: Number.MIN_SAFE_INTEGER,
-        crc: 0,
-        batchCount: 0,
-        carried: entry.carried,
-        copied:
-          entry.copied === undefined ? undefined : { expectedOffset: entry.copied.expectedOffset, transactions: [] }
-      }
-      partitions.set(entry.partition, run)
+      partitions.set(entry.partition, (run = new OpenRun(entry)))
     }
     return run
   }
 }
 
-interface OpenRun {
+class OpenRun {
   readonly topicId: Uuid
   readonly partition: number
   readonly timestampType: "create" | "append"
-  chunks: Array<Buffer>
-  summaries: Array<BatchSummary>
-  batchCount: number
+  chunks: Array<Buffer> = []
+  summaries: Array<BatchSummary> = []
+  batchCount = 0
   /** The run's index in the sealed segment, or -1 before sealing. */
-  index: number
-  byteOffset: number
-  byteLength: number
-  offsetCount: number
-  maxTimestampMs: number
-  crc: number
+  index = -1
+  byteOffset = -1
+  byteLength = 0
+  offsetCount = 0
+  maxTimestampMs = Number.MIN_SAFE_INTEGER
+  crc = 0
   readonly copied: OpenCopy | undefined
   readonly carried: RunSummary["carried"]
+
+  constructor({ topicId, partition, timestampType, copied, carried }: SegmentBatch) {
+    this.topicId = topicId
+    this.partition = partition
+    this.timestampType = timestampType
+    this.copied = copied && { expectedOffset: copied.expectedOffset, transactions: [] }
+    this.carried = carried
+  }
 }
 
 interface OpenCopy extends CopiedRun {

@@ -5,43 +5,36 @@
  * not validated again.
  */
 import { crc32c } from "#core/records/crc32c.ts"
-import { type SegmentAddress } from "./segment-key.ts"
+import { type SegmentIdentity } from "./segment-key.ts"
 import { segmentLimits } from "./limits.ts"
-import { SegmentFormatError, checkSegmentHeader, decodeFooter } from "./segment-format.ts"
+import { SegmentFormatError, checkSegmentHeader, decodeFooter, decodeIndex } from "./segment-format.ts"
 
 /**
  * Returns any problem that is visible in the object's last bytes. `tail` must have at least SEGMENT_TAIL_BYTES, or be
  * the whole object.
  */
-export const findTailProblem = (
-  tail: Buffer,
-  objectBytes: number,
-  address: Pick<SegmentAddress, "segmentId" | "createdAtMs">
-): string | undefined =>
+export const findTailProblem = (tail: Buffer, objectBytes: number, address: SegmentIdentity): string | undefined =>
   faultOf(() => {
     const footer = decodeFooter(tail, objectBytes)
     // The footer is longer than `tail`. `decodeFooter` has checked that the footer's location fits the object's size,
     // and nothing more can be checked.
     if (footer.kind === "need-more") return undefined
-    return addressFault(footer.index, address)
+    const { segmentId, createdAtMs } = footer.index
+    const isExpected = segmentId === address.segmentId && createdAtMs === address.createdAtMs
+    return isExpected ? undefined : `it is segment ${segmentId}, created at ${createdAtMs}`
   })
 
 /**
  * Verifies the whole object, and returns the problem if there is one. It yields between slices, so that it does not
  * block the event loop.
  */
-export function* findSegmentProblem(
-  bytes: Buffer,
-  address: Pick<SegmentAddress, "segmentId" | "createdAtMs">
-): Generator<void, string | undefined> {
+export function* findSegmentProblem(bytes: Buffer, address: SegmentIdentity): Generator<void, string | undefined> {
   const fault = faultOf(() => {
     checkSegmentHeader(bytes)
     return findTailProblem(bytes, bytes.length, address)
   })
   if (fault !== undefined) return fault
-  const footer = decodeFooter(bytes, bytes.length)
-  if (footer.kind !== "index") return "the footer does not fit into the object"
-  for (const [number, run] of footer.index.runs.entries()) {
+  for (const [number, run] of decodeIndex(bytes).runs.entries()) {
     const end = run.byteOffset + run.byteLength
     let crc = 0
     for (let at = run.byteOffset; at < end; at += segmentLimits.repairCheckSliceBytes) {
@@ -52,14 +45,6 @@ export function* findSegmentProblem(
   }
   return undefined
 }
-
-const addressFault = (
-  found: Pick<SegmentAddress, "segmentId" | "createdAtMs">,
-  address: Pick<SegmentAddress, "segmentId" | "createdAtMs">
-): string | undefined =>
-  found.segmentId === address.segmentId && found.createdAtMs === address.createdAtMs
-    ? undefined
-    : `it is segment ${found.segmentId}, created at ${found.createdAtMs}`
 
 /** Converts a SegmentFormatError into its message. Any other error is a defect. */
 const faultOf = (check: () => string | undefined): string | undefined => {

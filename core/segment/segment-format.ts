@@ -44,6 +44,7 @@ import { crc32c } from "#core/records/crc32c.ts"
 import { assert, assertCount, AssertionFailed, isCount } from "#core/model/assert.ts"
 import { limits } from "#core/model/limits.ts"
 import { type Uuid, isUuid } from "#core/model/uuid.ts"
+import { type RunSummary } from "./run-summary.ts"
 
 const SEGMENT_VERSION = 1
 export const SEGMENT_HEADER_BYTES = 8
@@ -56,17 +57,10 @@ export const SEGMENT_TRAILER_BYTES = 64
 export const SEGMENT_TAIL_BYTES = 64 * 1024
 
 /** A run, as described in the footer. */
-export interface SegmentRun {
-  readonly topicId: Uuid
-  readonly partition: number
-  readonly timestampType: "create" | "append"
-  /** The start of the run within the segment. */
-  readonly byteOffset: number
-  readonly byteLength: number
+export interface SegmentRun extends Omit<RunSummary, "batches" | "copied" | "carried"> {
   readonly batchCount: number
   readonly offsetCount: number
   readonly maxTimestampMs: number
-  readonly crc: number
 }
 
 export interface SegmentIndex {
@@ -129,12 +123,8 @@ export const checkSegmentHeader = (firstBytes: Buffer): void => {
 }
 
 /** Encodes the footer and the trailer, which directly follow the data. The runs must be in order and contiguous. */
-export const encodeSegmentTail = (options: {
-  readonly segmentId: Uuid
-  readonly createdAtMs: number
-  readonly runs: ReadonlyArray<SegmentRun>
-}): Buffer => {
-  const { segmentId, createdAtMs, runs } = options
+export const encodeSegmentTail = (segment: Pick<SegmentIndex, "segmentId" | "createdAtMs" | "runs">): Buffer => {
+  const { segmentId, createdAtMs, runs } = segment
   assert(isUuid(segmentId), `segmentId must be 32 hex digits, got ${segmentId}`)
   assertCount(createdAtMs, "createdAtMs")
   assert(runs.length > 0 && runs.length <= limits.segmentBatchesMax, `a segment cannot have ${runs.length} runs`)
@@ -193,6 +183,12 @@ export const decodeFooter = (tailBytes: Buffer, objectBytes: number): FooterResu
   return { kind: "index", index: readIndex(tail, version, footerOffset, objectBytes) }
 }
 
+/** Decodes the index of a whole segment. */
+export const decodeIndex = (segment: Buffer): SegmentIndex =>
+  (decodeFooter(segment, segment.length) as Extract<FooterResult, { kind: "index" }>).index
+
+const inconsistent = (message: string): SegmentFormatError => new SegmentFormatError("inconsistent", message)
+
 const HEADER_MAGIC = "MSEG"
 const TRAILER_MAGIC = "MSEGTAIL"
 const TRAILER_CRC_AT = 52
@@ -221,16 +217,13 @@ const checkFooterPlace = (trailer: Buffer, objectBytes: number): number => {
   const footerBytes = trailer.readUInt32BE(8)
   const runCount = trailer.readUInt32BE(12)
   if (runCount === 0 || runCount > limits.segmentBatchesMax) {
-    throw new SegmentFormatError("inconsistent", `trailer: ${runCount} runs, expected 1 to ${limits.segmentBatchesMax}`)
+    throw inconsistent(`trailer: ${runCount} runs, expected 1 to ${limits.segmentBatchesMax}`)
   }
   if (footerBytes !== runCount * SEGMENT_RUN_ENTRY_BYTES) {
-    throw new SegmentFormatError("inconsistent", `trailer: a footer of ${footerBytes} bytes for ${runCount} runs`)
+    throw inconsistent(`trailer: a footer of ${footerBytes} bytes for ${runCount} runs`)
   }
   if (footerOffset < SEGMENT_HEADER_BYTES || footerOffset !== objectBytes - SEGMENT_TRAILER_BYTES - footerBytes) {
-    throw new SegmentFormatError(
-      "inconsistent",
-      `trailer: footer at ${footerOffset} in an object of ${objectBytes} bytes`
-    )
+    throw inconsistent(`trailer: footer at ${footerOffset} in an object of ${objectBytes} bytes`)
   }
   return footerOffset
 }
@@ -239,21 +232,19 @@ const readIndex = (tail: Buffer, version: number, footerOffset: number, objectBy
   const trailer = tail.subarray(tail.length - SEGMENT_TRAILER_BYTES)
   const runCount = trailer.readUInt32BE(12)
   const createdAtMs = readInt64(trailer, 32)
-  if (!isCount(createdAtMs)) throw new SegmentFormatError("inconsistent", `trailer: createdAtMs ${createdAtMs}`)
-  if (!isZero(trailer, 40, 48) || !isZero(trailer, 49, 52)) {
-    throw new SegmentFormatError("inconsistent", "trailer: reserved bytes are not zero")
-  }
+  if (!isCount(createdAtMs)) throw inconsistent(`trailer: createdAtMs ${createdAtMs}`)
+  if (!isZero(trailer, 40, 48) || !isZero(trailer, 49, 52)) throw inconsistent("trailer: reserved bytes are not zero")
   const runs: Array<SegmentRun> = []
   let byteOffset = SEGMENT_HEADER_BYTES
   for (let index = 0; index < runCount; index++) {
     const run = readRun(tail, index * SEGMENT_RUN_ENTRY_BYTES, index, runs[index - 1])
     const fault = runFault(run, runs[index - 1], byteOffset)
-    if (fault !== undefined) throw new SegmentFormatError("inconsistent", `footer, run ${index}: ${fault}`)
+    if (fault !== undefined) throw inconsistent(`footer, run ${index}: ${fault}`)
     runs.push(run)
     byteOffset += run.byteLength
   }
   if (byteOffset !== footerOffset) {
-    throw new SegmentFormatError("inconsistent", `footer: the runs end at ${byteOffset}, the data at ${footerOffset}`)
+    throw inconsistent(`footer: the runs end at ${byteOffset}, the data at ${footerOffset}`)
   }
   return { version, segmentId: trailer.toString("hex", 16, 32), createdAtMs, footerOffset, objectBytes, runs }
 }
@@ -290,10 +281,8 @@ const writeRun = (into: Buffer, at: number, run: SegmentRun): void => {
 
 const readRun = (from: Buffer, at: number, index: number, previous: SegmentRun | undefined): SegmentRun => {
   const type = from[at + 20]!
-  if (type > 1) throw new SegmentFormatError("inconsistent", `footer, run ${index}: timestampType ${type}`)
-  if (!isZero(from, at + 21, at + 24)) {
-    throw new SegmentFormatError("inconsistent", `footer, run ${index}: reserved bytes are not zero`)
-  }
+  if (type > 1) throw inconsistent(`footer, run ${index}: timestampType ${type}`)
+  if (!isZero(from, at + 21, at + 24)) throw inconsistent(`footer, run ${index}: reserved bytes are not zero`)
   return {
     // The runs of one topic share one `topicId` string, which saves memory and avoids hashing it again in later
     // lookups.

@@ -18,14 +18,14 @@ import { segmentLimits } from "./limits.ts"
 import { isPackId } from "./segment-id.ts"
 import {
   checkSegmentHeader,
-  decodeFooter,
   hex32,
   SEGMENT_HEADER_BYTES,
   SegmentFormatError,
-  type SegmentIndex,
-  type SegmentRun
+  type SegmentRun,
+  decodeIndex
 } from "./segment-format.ts"
-import { UTC_TEXT_MS_MAX, utcText } from "./utc-text.ts"
+import { isoTime } from "#core/model/text/formatting.ts"
+import { UTC_TEXT_MS_MAX } from "./segment-key.ts"
 
 /**
  * Bytes from a record, as text if they are printable UTF-8 and otherwise as base64. They are truncated at
@@ -55,35 +55,8 @@ interface MarkerReport {
   readonly sequences?: SequenceRange
 }
 
-export interface BatchReport {
-  readonly byteOffset: number
-  readonly byteLength: number
-  /** The offset of the batch's first record, relative to the first offset of the run. */
-  readonly offsetInRun: number
-  readonly offsetCount: number
-  readonly recordCount: number
-  readonly codec: string
-  readonly timestampType: "create" | "append"
-  readonly baseTimestampMs: number
-  readonly maxTimestampMs: number
-  /** The producer id, or -1 for a producer that is not idempotent. */
-  readonly producerId: number
-  readonly producerEpoch: number
-  readonly baseSequence: number
-  readonly isTransactional: boolean
-  readonly isControl: boolean
-  /** Present only if the batch is a transaction marker. */
-  readonly marker?: MarkerReport
-  readonly isCrcOk: boolean
-  /** Present only with the `records` option. */
-  readonly records?: ReadonlyArray<RecordReport>
-}
-
-interface RunReport extends SegmentRun {
-  readonly isCrcOk: boolean
-  readonly batches: ReadonlyArray<BatchReport>
-}
-
+export type BatchReport = Readonly<ReturnType<typeof inspectBatch>>
+type RunReport = ReturnType<typeof inspectRun>
 type SegmentReport = Readonly<ReturnType<typeof inspectSegment>>
 
 export const inspectSegment = (bytes: Buffer, options: { readonly records: boolean }) => {
@@ -97,7 +70,7 @@ export const inspectSegment = (bytes: Buffer, options: { readonly records: boole
     recordsOmitted: 0
   }
   attempt(inspection, "header", () => checkSegmentHeader(bytes))
-  const index = readIndex(inspection)
+  const index = attempt(inspection, "footer", () => decodeIndex(bytes))
   inspection.isPack = index !== undefined && isPackId(index.segmentId)
   const runs = index === undefined ? [] : index.runs.map((run, number) => inspectRun(inspection, run, number))
   const batchesWithoutIndex = index === undefined ? walkBatches(inspection, WITHOUT_INDEX, bytes.length) : []
@@ -179,13 +152,7 @@ const attempt = <A>(inspection: Inspection, where: string, work: () => A): A | u
   }
 }
 
-const readIndex = (inspection: Inspection): SegmentIndex | undefined => {
-  const { bytes } = inspection
-  const result = attempt(inspection, "footer", () => decodeFooter(bytes, bytes.length))
-  return result?.kind === "index" ? result.index : undefined
-}
-
-const inspectRun = (inspection: Inspection, run: SegmentRun, number: number): RunReport => {
+const inspectRun = (inspection: Inspection, run: SegmentRun, number: number) => {
   const name = `run ${number} (topic ${run.topicId}, partition ${run.partition})`
   const end = run.byteOffset + run.byteLength
   const crc = crc32c(inspection.bytes.subarray(run.byteOffset, end))
@@ -230,8 +197,7 @@ const walkBatches = (inspection: Inspection, area: BatchArea, end: number): Read
   const bytes = inspection.bytes.subarray(0, end)
   const batches: Array<BatchReport> = []
   let offsetInRun = 0
-  let at = area.byteOffset
-  while (at < end) {
+  for (let at = area.byteOffset; at < end;) {
     const name = `${area.name}, batch ${batches.length}`
     const byteLength = attempt(inspection, name, () => batchHeader.checkedBatchBytes(bytes, at))
     if (byteLength === undefined) break
@@ -251,7 +217,7 @@ interface BatchPlace {
   readonly offsetInRun: number
 }
 
-const inspectBatch = (inspection: Inspection, place: BatchPlace): BatchReport => {
+const inspectBatch = (inspection: Inspection, place: BatchPlace) => {
   const { name, bytes, at, byteLength, offsetInRun } = place
   const stored = batchHeader.crc(bytes, at)
   const computed = batchHeader.computeCrc(bytes, at)
@@ -260,9 +226,10 @@ const inspectBatch = (inspection: Inspection, place: BatchPlace): BatchReport =>
   }
   const lastOffsetDelta = batchHeader.lastOffsetDelta(bytes, at)
   if (lastOffsetDelta < 0) addProblem(inspection, `${name}: lastOffsetDelta ${lastOffsetDelta}`)
-  const report: BatchReport = {
+  return {
     byteOffset: at,
     byteLength,
+    /** The offset of the batch's first record, relative to the first offset of the run. */
     offsetInRun,
     offsetCount: Math.max(0, lastOffsetDelta + 1),
     recordCount: batchHeader.recordCount(bytes, at),
@@ -270,18 +237,19 @@ const inspectBatch = (inspection: Inspection, place: BatchPlace): BatchReport =>
     timestampType: batchHeader.timestampType(bytes, at),
     baseTimestampMs: batchHeader.baseTimestamp(bytes, at),
     maxTimestampMs: batchHeader.maxTimestamp(bytes, at),
+    /** The producer id, or -1 for a producer that is not idempotent. */
     producerId: batchHeader.producerId(bytes, at),
     producerEpoch: batchHeader.producerEpoch(bytes, at),
     baseSequence: batchHeader.baseSequence(bytes, at),
     isTransactional: batchHeader.isTransactional(bytes, at),
     isControl: batchHeader.isControl(bytes, at),
     isCrcOk: stored === computed,
-    ...(stored === computed ? inspectMarker(inspection, place) : {})
+    ...(stored === computed && inspectMarker(inspection, place)),
+    ...(inspection.showsRecords && { records: inspectRecords(inspection, place) })
   }
-  return inspection.showsRecords ? { ...report, records: inspectRecords(inspection, place) } : report
 }
 
-const inspectMarker = (inspection: Inspection, { name, bytes, at }: BatchPlace): Pick<BatchReport, "marker"> => {
+const inspectMarker = (inspection: Inspection, { name, bytes, at }: BatchPlace): { readonly marker?: MarkerReport } => {
   const outcome = batchHeader.isControl(bytes, at) ? attempt(inspection, name, () => markerOf(bytes, at)) : undefined
   if (outcome === undefined) return {}
   if (!inspection.isPack) return { marker: { outcome, offset: batchHeader.baseOffset(bytes, at) } }
@@ -385,7 +353,7 @@ const shownText = (bytes: ShownBytes | null): string => {
 
 const timeText = (timeMs: number): string => {
   if (timeMs === -1) return "no time"
-  return timeMs >= 0 && timeMs <= UTC_TEXT_MS_MAX ? utcText(timeMs) : `${timeMs} ms`
+  return timeMs >= 0 && timeMs <= UTC_TEXT_MS_MAX ? isoTime(timeMs) : `${timeMs} ms`
 }
 
 const counted = (count: number, noun: string): string =>

@@ -16,7 +16,7 @@
 import { assert, assertAbout, AssertionFailed } from "#core/model/assert.ts"
 import { limits } from "#core/model/limits.ts"
 import { isUuid, type Uuid } from "#core/model/uuid.ts"
-import { UTC_TEXT_MS_MAX, utcText } from "./utc-text.ts"
+import { isoTime } from "#core/model/text/formatting.ts"
 
 /** Identifies a segment and its location. Every log entry that refers to a segment contains its address. */
 export interface SegmentAddress {
@@ -29,7 +29,13 @@ export interface SegmentAddress {
   readonly bucketSet: string
 }
 
+/** What a segment itself stores of its address. */
+export type SegmentIdentity = Omit<SegmentAddress, "bucketSet">
+
 export const SEGMENTS_PREFIX = "segments/"
+
+/** The last millisecond of the year 9999. Up to this time, years have four digits and times in milliseconds at most fifteen. */
+export const UTC_TEXT_MS_MAX = 253_402_300_799_999
 
 const SET_PATTERN = /^[A-Za-z0-9._=-]{1,128}$/
 const KEY_PATTERN = /^segments\/([A-Za-z0-9._=-]{1,128})\/\d{4}-\d{2}-\d{2}\/\d{2}\/(\d{15})-([0-9a-f]{32})$/
@@ -66,7 +72,7 @@ export const segmentKeyFirst = (place: { readonly createdAtMs: number; readonly 
   const { createdAtMs, bucketSet } = place
   const isTime = Number.isSafeInteger(createdAtMs) && createdAtMs >= 0 && createdAtMs <= UTC_TEXT_MS_MAX
   assertAbout(createdAtMs, isTime, "createdAtMs must be a time up to the year 9999")
-  const time = utcText(createdAtMs)
+  const time = isoTime(createdAtMs)
   const directory = `${segmentKeyPrefix(bucketSet)}${time.slice(0, 10)}/${time.slice(11, 13)}`
   return `${directory}/${String(createdAtMs).padStart(15, "0")}`
 }

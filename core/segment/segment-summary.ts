@@ -8,7 +8,7 @@ import * as batchHeader from "#core/records/batch-header.ts"
 import { crc32c } from "#core/records/crc32c.ts"
 import { RecordError } from "#core/records/record-error.ts"
 import { blockOffsetsOf } from "./segment-builder.ts"
-import { checkSegmentHeader, decodeFooter, SegmentFormatError, type SegmentRun } from "./segment-format.ts"
+import { checkSegmentHeader, SegmentFormatError, type SegmentRun, decodeIndex } from "./segment-format.ts"
 import { inspectSegment } from "./segment-inspect.ts"
 import { type BatchSummary, type RunSummary } from "./run-summary.ts"
 
@@ -22,7 +22,6 @@ export interface SegmentSummary {
 export const summarizeSegment = (bytes: Buffer): OrProblem<SegmentSummary> => {
   const runs = readRuns(bytes)
   if (runs === undefined) return inspectSegment(bytes, { records: false }).problems[0]!
-  if (runs.length === 0) return "it contains no runs"
   return { segmentBytes: bytes.length, blockOffsets: blockOffsetsOf(runs), runs }
 }
 
@@ -30,9 +29,7 @@ export const summarizeSegment = (bytes: Buffer): OrProblem<SegmentSummary> => {
 const readRuns = (bytes: Buffer): ReadonlyArray<RunSummary> | undefined => {
   try {
     checkSegmentHeader(bytes)
-    const footer = decodeFooter(bytes, bytes.length)
-    if (footer.kind !== "index") return undefined
-    const runs = footer.index.runs.map((run) => readRun(bytes, run))
+    const runs = decodeIndex(bytes).runs.map((run) => readRun(bytes, run))
     return runs.every((run) => run !== undefined) ? runs : undefined
   } catch (error) {
     if (error instanceof SegmentFormatError || error instanceof RecordError) return undefined

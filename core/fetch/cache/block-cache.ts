@@ -39,7 +39,10 @@ export interface Cacheable {
   readonly byteLength: number
 }
 
-interface Held<Block> extends Linked<Held<Block>> {
+interface Held<Block> {
+  /** The neighbours in the list of its kind. */
+  previous: Held<Block> | undefined
+  next: Held<Block> | undefined
   readonly key: string
   readonly block: Block
   kind: BlockKind
@@ -62,7 +65,7 @@ export class BlockCache<Block extends Cacheable> {
   readonly counters: BlockCacheCounters = { hits: 0, misses: 0, evictions: 0 }
   readonly #byKey = new Map<string, Held<Block>>()
   /** The blocks of each kind. The least recently used block is first. */
-  readonly #blocks: Readonly<Record<BlockKind, LinkedList<Held<Block>>>> = {
+  readonly #blocks: Readonly<Record<BlockKind, LinkedList<Block>>> = {
     own: new LinkedList(),
     remote: new LinkedList(),
     awaited: new LinkedList()
@@ -210,13 +213,10 @@ export class BlockCache<Block extends Cacheable> {
     for (const key of this.#byKey.keys()) this.delete(key)
   }
 
-  #shareOf(kind: BlockKind): number {
-    return kind === "own" ? this.capacityBytes : kind === "remote" ? this.remoteBytesMax : this.awaitedBytesMax
-  }
-
   /** Evicts blocks of one kind to keep them within their share, except awaited blocks in use. Returns whether it fits. */
   #makeRoom(kind: BlockKind, bytes: number): boolean {
-    const fits = (): boolean => kind === "own" || this.#bytes[kind] + bytes <= this.#shareOf(kind)
+    const share = kind === "remote" ? this.remoteBytesMax : this.awaitedBytesMax
+    const fits = (): boolean => kind === "own" || this.#bytes[kind] + bytes <= share
     for (let oldest = this.#blocks[kind].first; oldest !== undefined && !fits(); oldest = this.#blocks[kind].first) {
       if (kind === "awaited" && oldest.idleAtMs > this.#nowMs()) break
       this.#evictOne(oldest.key)
@@ -262,7 +262,7 @@ const older = <Block>(left?: Held<Block>, right?: Held<Block>): Held<Block> | un
  * Sums the sizes of the idle blocks in LRU order. Stops at the first block that is not idle, or when `enough` is
  * reached.
  */
-const idleBytes = <Block>(blocks: LinkedList<Held<Block>>, nowMs: number, enough: number): number => {
+const idleBytes = <Block>(blocks: LinkedList<Block>, nowMs: number, enough: number): number => {
   let bytes = 0
   for (let held = blocks.first; held !== undefined; held = held.next) {
     if (held.idleAtMs > nowMs || bytes >= enough) break
@@ -271,35 +271,25 @@ const idleBytes = <Block>(blocks: LinkedList<Held<Block>>, nowMs: number, enough
   return bytes
 }
 
-/** An item can be in one list at a time. */
-interface Linked<Item> {
-  previous: Item | undefined
-  next: Item | undefined
-}
-
 /**
  * A doubly linked list whose items hold their own links. Every operation takes constant time. A Map in insertion
  * order cannot replace it in a large LRU cache, because finding a Map's first key walks over all deleted slots.
  */
-class LinkedList<Item extends Linked<Item>> {
-  #first: Item | undefined
-  #last: Item | undefined
+class LinkedList<Block> {
+  first: Held<Block> | undefined
+  #last: Held<Block> | undefined
 
-  get first(): Item | undefined {
-    return this.#first
-  }
-
-  append(item: Item): void {
+  append(item: Held<Block>): void {
     item.previous = this.#last
     item.next = undefined
-    if (this.#last === undefined) this.#first = item
+    if (this.#last === undefined) this.first = item
     else this.#last.next = item
     this.#last = item
   }
 
   /** The item must be in this list. */
-  remove({ previous, next }: Item): void {
-    if (previous === undefined) this.#first = next
+  remove({ previous, next }: Held<Block>): void {
+    if (previous === undefined) this.first = next
     else previous.next = next
     if (next === undefined) this.#last = previous
     else next.previous = previous

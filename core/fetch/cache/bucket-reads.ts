@@ -9,34 +9,22 @@
  * tries another bucket. If no single copy has all needed runs intact, or a run in a cached block is corrupt, that run
  * is read alone.
  */
-import { Effect, Exit, Fiber, type Scope } from "effect"
+import { Effect, Exit, Fiber } from "effect"
 import { assert } from "#core/model/assert.ts"
 import { bufferPool } from "#core/model/memory/buffer-pool.ts"
-import { type SegmentStore, SegmentUnreadable } from "#core/ports/segment-store.ts"
-import { type Workers } from "#core/ports/workers.ts"
+import { SegmentUnreadable } from "#core/ports/segment-store.ts"
 import { type Hold } from "#core/server/request.ts"
 import { type BlockKind } from "./block-cache.ts"
 import { type BlockAddress, blockKeyOf, type ByteRange, detach, handOver, type NeededRun } from "./blocks.ts"
 import { CachedBlock, isFromLog } from "./cached-block.ts"
 import { crcIndexJob } from "./crc-index.ts"
 import { fetchLimits } from "../limits.ts"
-import { type ReadCache, type ReadCounters } from "./read-cache.ts"
-import { type ReadLimiter } from "./read-limiter.ts"
-import { type ReadPolicy, type RunRange } from "./read-policy.ts"
+import { type RunRange } from "./read-policy.ts"
 import { SharedLoad, withHold } from "./shared-load.ts"
+import { type ReadParts } from "./read-parts.ts"
 
 /** The block that contains a verified run, or the run's own stored bytes, or the reason why it is unreadable. */
 export type LoadedRun = CachedBlock | Buffer | SegmentUnreadable
-
-export interface BucketReadsParts {
-  readonly store: SegmentStore["Service"]
-  readonly cache: ReadCache
-  readonly policy: ReadPolicy
-  readonly limiter: ReadLimiter
-  readonly counters: ReadCounters
-  readonly workers: Workers
-  readonly scope: Scope.Scope
-}
 
 /** One read from the buckets. */
 interface Read {
@@ -58,13 +46,13 @@ interface Request {
 }
 
 export class BucketReads {
-  readonly #parts: BucketReadsParts
+  readonly #parts: ReadParts
   /** The reads of whole blocks that are in flight, by cache key. */
   readonly #reads = new Map<string, BlockRead>()
   /** The job that computes a block's CRC index, which all readers of the block share. */
   readonly #indexJobs = new WeakMap<CachedBlock, Fiber.Fiber<void>>()
 
-  constructor(parts: BucketReadsParts) {
+  constructor(parts: ReadParts) {
     this.#parts = parts
   }
 
@@ -143,13 +131,8 @@ export class BucketReads {
       const known = this.#indexJobs.get(block)
       if (known !== undefined) return Fiber.await(known)
       const { workers, scope } = this.#parts
-      const job = Effect.match(
-        workers.run(crcIndexJob, { bytes: block.bytes, strideBytes: fetchLimits.crcStrideBytes }),
-        {
-          onSuccess: (index) => void (block.crcIndex = index),
-          onFailure: () => {}
-        }
-      )
+      const indexing = workers.run(crcIndexJob, { bytes: block.bytes, strideBytes: fetchLimits.crcStrideBytes })
+      const job = Effect.match(indexing, { onSuccess: (index) => void (block.crcIndex = index), onFailure: () => {} })
       return Effect.flatMap(Effect.forkIn(job, scope, { startImmediately: true }), (fiber) => {
         this.#indexJobs.set(block, fiber)
         return Fiber.await(fiber)
@@ -192,7 +175,7 @@ export class BucketReads {
     read: Read,
     hold: Hold
   ): Effect.Effect<CachedBlock, SegmentUnreadable> {
-    const { store, limiter, counters } = this.#parts
+    const { store, bucketLimiter, counters } = this.#parts
     const { byteOffset, byteLength } = range
     let valid: CachedBlock | undefined
     const isValid = (bytes: Buffer): Effect.Effect<boolean> => {
@@ -209,7 +192,7 @@ export class BucketReads {
       assert(valid?.bytes === bytes && bytes.length === byteLength, "the store must return the valid range")
       return valid
     })
-    return Effect.tapError(limiter.run(byteLength, reading), () => Effect.sync(() => counters.blockReadsFailed++))
+    return Effect.tapError(bucketLimiter.run(byteLength, reading), () => Effect.sync(() => counters.blockReadsFailed++))
   }
 }
 

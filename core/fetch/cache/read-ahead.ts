@@ -7,22 +7,12 @@ import { type RunRef } from "#core/log/state/log-state.ts"
 import { BoundedMap } from "#core/model/collections/bounded-map.ts"
 import { blockKeyOf, blockOf, isLongRun, totalBytesOf } from "./blocks.ts"
 import { fetchLimits } from "../limits.ts"
-import { type ReadCache, type ReadCounters } from "./read-cache.ts"
 import { type ReadLimiter } from "./read-limiter.ts"
-import { type ReadPolicy } from "./read-policy.ts"
 import { type RunLoads } from "./run-loads.ts"
+import { type ReadParts } from "./read-parts.ts"
 
 /** One or more runs of the same block. */
 export type RunsOfBlock = ReadonlyArray<RunRef>
-
-export interface ReadAheadParts {
-  readonly loads: RunLoads
-  readonly cache: ReadCache
-  readonly policy: ReadPolicy
-  readonly bucketLimiter: ReadLimiter
-  readonly peerLimiter: ReadLimiter
-  readonly counters: ReadCounters
-}
 
 /** What a prefetch will probably add to the cache, and the limiter that its read has to pass. */
 interface Footprint {
@@ -31,12 +21,14 @@ interface Footprint {
 }
 
 export class ReadAhead {
-  readonly #parts: ReadAheadParts
+  readonly #parts: ReadParts
+  readonly #loads: RunLoads
   /** The number of loads in flight that were started for a prefetch, and the bytes that prefetches are loading. */
   #loadCount = 0
   #bytes = 0
 
-  constructor(parts: ReadAheadParts) {
+  constructor(parts: ReadParts, loads: RunLoads) {
+    this.#loads = loads
     this.#parts = parts
   }
 
@@ -44,10 +36,10 @@ export class ReadAhead {
   start(blocks: Iterable<RunsOfBlock>): Effect.Effect<void> {
     return Effect.uninterruptible(
       Effect.gen({ self: this }, function* () {
-        const { loads, cache } = this.#parts
+        const { cache } = this.#parts
         for (const runs of blocks) {
           for (const run of runs) cache.noteAwaited(run)
-          const missing = runs.filter((run) => !loads.isOnHand(run))
+          const missing = runs.filter((run) => !this.#loads.isOnHand(run))
           if (missing.length === 0) continue
           const start = this.#prefetch(missing)
           if (start === undefined) return
@@ -59,28 +51,28 @@ export class ReadAhead {
 
   /** Returns an Effect that starts the prefetch, or undefined if there is no room. The caller must run the Effect. */
   #prefetch(runs: RunsOfBlock): Effect.Effect<void> | undefined {
-    const { loads, counters } = this.#parts
-    const newLoads = loads.canJoin(runs[0]!) ? 0 : 1
+    const { counters } = this.#parts
+    const newLoads = this.#loads.canJoin(runs[0]!) ? 0 : 1
     const footprint = this.#footprintOf(runs, newLoads > 0)
     if (this.#loadCount + newLoads > fetchLimits.blocksAheadInFlight || !this.#hasRoom(footprint)) return undefined
     const { bytes } = footprint
     counters.blocksAhead += newLoads
     this.#loadCount += newLoads
     this.#bytes += bytes
-    return loads.loadInBackground(runs, () => {
+    return this.#loads.loadInBackground(runs, () => {
       this.#loadCount -= newLoads
       this.#bytes -= bytes
     })
   }
 
   #footprintOf(runs: RunsOfBlock, isNewLoad: boolean): Footprint {
-    const { loads, cache, policy, bucketLimiter, peerLimiter } = this.#parts
+    const { cache, policy, bucketLimiter, peerLimiter } = this.#parts
     const first = runs[0]!
     const block = blockOf(first)
     // The runs of a cached block only have to be verified.
     if (cache.has(blockKeyOf(block))) return { bytes: 0, limiter: bucketLimiter }
     const runBytes = totalBytesOf(runs)
-    const owner = loads.ownerOf(first)
+    const owner = this.#loads.ownerOf(first)
     const limiter = owner === undefined ? bucketLimiter : peerLimiter
     const isWhole = owner === undefined && policy.expectsWhole(block, runBytes)
     if (!isWhole || isLongRun(first)) return { bytes: runBytes, limiter }

@@ -9,7 +9,7 @@
 import { type RunRef } from "#core/log/state/log-state.ts"
 import { bufferPool } from "#core/model/memory/buffer-pool.ts"
 import { type Hold } from "#core/server/request.ts"
-import { BlockCache, type BlockCacheCounters, type Cacheable } from "./block-cache.ts"
+import { BlockCache, type Cacheable } from "./block-cache.ts"
 import { blockKeyOf, blockOf, detach, handOver, isLongRun, runKeyOf } from "./blocks.ts"
 import { CachedBlock } from "./cached-block.ts"
 import { stampRun } from "../run-bytes.ts"
@@ -70,43 +70,3 @@ export class ReadCache extends BlockCache<Cacheable> {
     if (awaited?.delete(run.byteOffset) === true && awaited.size === 0) this.passed(blockKey, "own")
   }
 }
-
-/** The counters of an agent's read path, which bin/agent/metrics.ts publishes. */
-export interface ReadCounters {
-  readonly cache: BlockCacheCounters
-  /** The number of reads of a run that shared a load with another reader. */
-  blockReadsShared: number
-  /** The number of blocks and ranges that no bucket could provide. */
-  blockReadsFailed: number
-  /** The number of loads that read-ahead started. */
-  blocksAhead: number
-  /** The number of runs in cached blocks that were found to be corrupt on first use. */
-  runsCorrupt: number
-  /** The number of valid responses from the owners of blocks, and their size. */
-  peerReads: number
-  peerReadBytes: number
-  peerReadBytesOtherZone: number
-  /** The number of requests to owners that failed or returned corrupt bytes. A bucket was read instead. */
-  peerReadsFailed: number
-  peerReadsCorrupt: number
-  /** The number of requests from other agents that were served, and the size of the responses. */
-  blocksServed: number
-  blocksServedFromCache: number
-  blockBytesServed: number
-}
-
-export const makeReadCounters = (cache: BlockCacheCounters): ReadCounters => ({
-  cache,
-  blockReadsShared: 0,
-  blockReadsFailed: 0,
-  blocksAhead: 0,
-  runsCorrupt: 0,
-  peerReads: 0,
-  peerReadBytes: 0,
-  peerReadBytesOtherZone: 0,
-  peerReadsFailed: 0,
-  peerReadsCorrupt: 0,
-  blocksServed: 0,
-  blocksServedFromCache: 0,
-  blockBytesServed: 0
-})

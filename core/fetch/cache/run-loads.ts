@@ -11,7 +11,7 @@
  * - Interrupting a reader does not interrupt the load.
  * - If the owner fails or returns corrupt bytes, the load reads from the buckets.
  */
-import { Effect, type Scope } from "effect"
+import { Effect } from "effect"
 import { limits } from "#core/model/limits.ts"
 import { type SegmentUnreadable } from "#core/ports/segment-store.ts"
 import { type Hold } from "#core/server/request.ts"
@@ -21,22 +21,10 @@ import { type BlockOwner } from "./block-peers.ts"
 import { type BlockAddress, blockKeyOf, blockOf, isLongRun, runKeyOf } from "./blocks.ts"
 import { type BucketReads, isUnreadable, type LoadedRun } from "./bucket-reads.ts"
 import { CachedBlock } from "./cached-block.ts"
-import { type OwnerReads } from "./owner-reads.ts"
-import { type ReadCache, type ReadCounters } from "./read-cache.ts"
-import { type ReadPolicy } from "./read-policy.ts"
+import { loadFromOwner } from "./owner-reads.ts"
 import { SharedLoad, withHold } from "./shared-load.ts"
 import { fetchLimits } from "../limits.ts"
-
-export interface RunLoadsParts {
-  readonly buckets: BucketReads
-  readonly owners: OwnerReads
-  readonly cache: ReadCache
-  readonly policy: ReadPolicy
-  readonly counters: ReadCounters
-  /** A monotonic clock. */
-  readonly nowMs: () => number
-  readonly scope: Scope.Scope
-}
+import { type ReadParts } from "./read-parts.ts"
 
 /** The outcome for each run of a load, by byte offset in the segment. */
 type Outcomes = ReadonlyMap<number, Buffer | SegmentUnreadable>
@@ -57,12 +45,14 @@ interface Load {
 }
 
 export class RunLoads {
-  readonly #parts: RunLoadsParts
+  readonly #parts: ReadParts
+  readonly #buckets: BucketReads
   /** The latest load of each block, by cache key. */
   readonly #latest = new Map<string, Load>()
   readonly #stalled = new StalledBlocks()
 
-  constructor(parts: RunLoadsParts) {
+  constructor(parts: ReadParts, buckets: BucketReads) {
+    this.#buckets = buckets
     this.#parts = parts
   }
 
@@ -121,11 +111,11 @@ export class RunLoads {
 
   /** Returns whether the run can be read without a load, is being loaded, or must not be prefetched. */
   isOnHand(run: RunRef): boolean {
-    const { cache, buckets } = this.#parts
+    const { cache } = this.#parts
     if (this.#stalled.errorOf(run) !== undefined) return true
     if (cache.has(runKeyOf(run)) || loadWith(run, this.#latestOf(run)) !== undefined) return true
     const key = blockKeyOf(blockOf(run))
-    return buckets.has(key) && cache.peekBlock(key)?.needsIndexFor(run) !== true
+    return this.#buckets.has(key) && cache.peekBlock(key)?.needsIndexFor(run) !== true
   }
 
   /** Returns whether the run could join a load that has not been sent yet. */
@@ -134,12 +124,13 @@ export class RunLoads {
   }
 
   /**
-   * Returns the agent from which the run would be requested. A long run, as produced by merging, has no owner. All
-   * consumers of its partition connect to the same agent, so an owner would save no reads.
+   * Returns the agent from which the run would be requested, or undefined if this agent reads it. A long run, as produced
+   * by merging, has no owner. All consumers of its partition connect to the same agent, so an owner would save no reads.
    */
   ownerOf(run: RunRef): BlockOwner | undefined {
     const block = blockOf(run)
-    return isLongRun(run) || this.#parts.buckets.has(blockKeyOf(block)) ? undefined : this.#parts.owners.ownerOf(block)
+    if (isLongRun(run) || block.byteLength > limits.peerBlockBytesMax) return undefined
+    return this.#buckets.has(blockKeyOf(block)) ? undefined : this.#parts.peers.ownerOf(block)
   }
 
   #latestOf(run: RunRef): Load | undefined {
@@ -188,13 +179,12 @@ export class RunLoads {
     first: RunRef,
     hold: Hold
   ): Effect.fn.Return<Outcomes> {
-    const { buckets, owners } = this.#parts
     const { block } = load
     const runs = [...load.runs.values()]
     const owner = this.ownerOf(first)
-    const received = owner === undefined ? undefined : yield* owners.load(owner, block, runs, hold)
+    const received = owner === undefined ? undefined : yield* loadFromOwner(this.#parts, owner, block, runs, hold)
     if (received !== undefined) return new Map(runs.map((run, index) => [run.byteOffset, received[index]!]))
-    const loaded = yield* buckets.loadRuns(block, runs, hold, isLongRun(first) ? "awaited" : "own")
+    const loaded = yield* this.#buckets.loadRuns(block, runs, hold, isLongRun(first) ? "awaited" : "own")
     const key = blockKeyOf(block)
     return new Map(runs.map((run) => [run.byteOffset, this.#stamp(key, run, loaded.get(run)!, hold)]))
   })

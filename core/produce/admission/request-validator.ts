@@ -32,6 +32,7 @@ import {
   workFactorOf,
   workOf
 } from "./validation-job.ts"
+import { sizedGroupsOf } from "#core/model/collections/sized-groups.ts"
 
 type Batches = ReadonlyArray<UncheckedBatch>
 
@@ -164,20 +165,8 @@ export const mayBeHeavy = ({ topicData }: RequestOf<typeof Produce>): boolean =>
 
 /** All batches that need recompression form one job, because they use up the request's limit for it in order. */
 const splitIntoJobs = (batches: Batches): ReadonlyArray<Batches> => {
-  const recompressing: Array<UncheckedBatch> = []
-  const jobs: Array<Array<UncheckedBatch>> = []
-  let work = Infinity
-  for (const batch of batches) {
-    if (needsRecompression(batch)) {
-      recompressing.push(batch)
-      continue
-    }
-    if (work >= produceLimits.validationJobWork) {
-      jobs.push([])
-      work = 0
-    }
-    jobs.at(-1)!.push(batch)
-    work += expectedWorkOf(batch)
-  }
+  const recompressing = batches.filter(needsRecompression)
+  const others = batches.filter((batch) => !needsRecompression(batch))
+  const jobs = sizedGroupsOf(others, expectedWorkOf, { size: produceLimits.validationJobWork })
   return recompressing.length === 0 ? jobs : [recompressing, ...jobs]
 }

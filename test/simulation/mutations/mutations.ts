@@ -224,8 +224,8 @@ export const MUTATIONS: ReadonlyArray<Mutation> = [
     edits: [
       {
         file: "core/fetch/cache/owner-reads.ts",
-        find: "    if (!runs.every((run, index) => isRunValid(stored[index]!, run))) return undefined\n",
-        replace: ""
+        find: "!runs.every((run, index) => isRunValid(stored[index]!, run))",
+        replace: "false"
       },
       { file: RUN_READER, find: "counters.blocksServed++\n", replace: "bytes[bytes.length - 1]! ^= 1\n" }
     ],

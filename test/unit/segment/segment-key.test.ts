@@ -1,6 +1,5 @@
 /**
- * Segment keys: rejects first, then round trips, order and the calendar against the platform's own. Randomness is
- * seeded.
+ * Segment keys: rejects first, then round trips and order. Randomness is seeded.
  */
 import { assert, describe, it } from "vitest"
 import { findKeyProblem } from "#backends/object/request-check.ts"
@@ -9,9 +8,9 @@ import {
   parseSegmentKey,
   segmentKey,
   segmentKeyFirst,
-  segmentKeyPrefix
+  segmentKeyPrefix,
+  UTC_TEXT_MS_MAX
 } from "#core/segment/segment-key.ts"
-import { UTC_TEXT_MS_MAX, utcText } from "#core/segment/utc-text.ts"
 import { seededRandom } from "../../support/seeded-random.ts"
 
 const ID = "0f8e4a2b9c3d4e5f8a7b6c5d4e3f2a1b"
@@ -95,29 +94,5 @@ describe("segment keys", () => {
     const names = ["a", "a-", "a.b", "segments", "2026-03-01"]
     const keys = names.map((bucketSet) => segmentKey({ ...ADDRESS, bucketSet }))
     for (const key of keys) for (const other of keys) assert.isFalse(other.startsWith(`${key}/`))
-  })
-})
-
-describe("UTC text", () => {
-  it("agrees with the platform's calendar on every day up to the year 2200, and around leap days later", () => {
-    for (let day = 0; day < 84_006; day++) {
-      const timeMs = day * 86_400_000 + ((day * 7_919) % 86_400_000)
-      assert.strictEqual(utcText(timeMs), new Date(timeMs).toISOString())
-    }
-    for (let year = 2_200; year <= 9_999; year++) {
-      for (const [month, date] of [
-        [0, 1],
-        [1, 28],
-        [2, 1],
-        [11, 31]
-      ] as const) {
-        const timeMs = Date.UTC(year, month, date, 23, 59, 59, 999)
-        assert.strictEqual(utcText(timeMs), new Date(timeMs).toISOString())
-      }
-    }
-  })
-
-  it("asserts times outside its range", () => {
-    for (const timeMs of [-1, UTC_TEXT_MS_MAX + 1, Number.NaN]) assert.throws(() => utcText(timeMs), /time/)
   })
 })
