@@ -53,14 +53,13 @@ export const commitOffsets = (
   })
 }
 
+type Staging = TransactionRequest & Pick<StageOffsets, "addsGroup"> & Pick<GroupClient, "origin">
+
 /** Works like `commitOffsets`, but the group gets the offsets only if the producer's transaction commits. */
 export const stageOffsets = (
   coordinator: ActingCoordinator,
   claim: OffsetCommitClaim,
-  {
-    origin = UNKNOWN_ORIGIN,
-    ...transaction
-  }: TransactionRequest & Pick<StageOffsets, "addsGroup"> & Pick<GroupClient, "origin">,
+  { origin = UNKNOWN_ORIGIN, ...transaction }: Staging,
   offsets: ReadonlyArray<OffsetToCommit>
 ): Effect.Effect<ReadonlyArray<number>> => {
   const { log, epoch, counters } = coordinator

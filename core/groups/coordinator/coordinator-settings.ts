@@ -2,20 +2,11 @@
 import { effectiveSettings } from "#core/config/client-limits.ts"
 import { type Settings } from "#core/config/settings.ts"
 import { type ConsumerGroupSettings } from "#core/groups/rules/consumer/consumer-types.ts"
-import { type GroupSettings } from "#core/groups/rules/group-types.ts"
 import { ALL_BROKERS } from "#core/log/format/resource.ts"
 import { type LogState } from "#core/log/state/log-state.ts"
 import { memoized } from "#core/model/collections/memoized.ts"
 
-export interface CoordinatorSettings {
-  readonly groups: Omit<GroupSettings, "consumerGroup">
-  /** The defaults for KIP-848 groups without their own configs. */
-  readonly consumerGroups: ConsumerGroupSettings
-  readonly offsetsRetentionMs: number
-  /** How often to check for expired offsets. */
-  readonly offsetsRetentionCheckMs: number
-  readonly offsetMetadataLengthMax: number
-}
+export type CoordinatorSettings = Readonly<ReturnType<typeof derive>>
 
 const MINUTE_MS = 60_000
 
@@ -25,13 +16,14 @@ type Configured = Pick<LogState, "configsOf">
 export const coordinatorSettingsOf = (settings: Settings, state: Configured): CoordinatorSettings =>
   derive(effectiveSettings(settings, state.configsOf(ALL_BROKERS)))
 
-const derive = memoized((settings: Settings): CoordinatorSettings => ({
+const derive = memoized((settings: Settings) => ({
   groups: {
     initialRebalanceDelayMs: settings.groupInitialRebalanceDelayMs,
     maxSize: settings.groupMaxSize,
     sessionTimeoutMinMs: settings.groupMinSessionTimeoutMs,
     sessionTimeoutMaxMs: settings.groupMaxSessionTimeoutMs
   },
+  /** The defaults for KIP-848 groups without their own configs. */
   consumerGroups: {
     sessionTimeoutMs: settings.groupConsumerSessionTimeoutMs,
     heartbeatIntervalMs: settings.groupConsumerHeartbeatIntervalMs,
@@ -41,6 +33,7 @@ const derive = memoized((settings: Settings): CoordinatorSettings => ({
     migrationPolicy: settings.groupConsumerMigrationPolicy
   },
   offsetsRetentionMs: settings.offsetsRetentionMinutes * MINUTE_MS,
+  /** How often to check for expired offsets. */
   offsetsRetentionCheckMs: settings.offsetsRetentionCheckIntervalMs,
   offsetMetadataLengthMax: settings.offsetMetadataMaxBytes
 }))

@@ -13,7 +13,7 @@
  *
  * While no agent can write to the database, there is no coordinator, and outage-responses.ts keeps stable groups alive.
  */
-import { Clock, Context, Effect, FiberSet, Latch, Layer, Option, Result } from "effect"
+import { Clock, Context, Effect, FiberSet, Latch, Layer, Result, type Scope } from "effect"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import { CommitLog } from "#core/log/commit-log.ts"
 import { type LogMember } from "#core/log/log-peers.ts"
@@ -53,6 +53,8 @@ interface GroupCoordinatorOptions {
   readonly authorizer?: Authorizer | undefined
 }
 
+type Requirements = CommitLog | SequencerView | CoordinatorPeers | Entropy | Metrics
+
 export interface CoordinatedGroup {
   readonly groupId: string
   readonly state: string
@@ -86,9 +88,7 @@ export class GroupCoordinator extends Context.Service<
     readonly nodeId: () => number | undefined
   }
 >()("meridian/core/coordinator/GroupCoordinator") {
-  static readonly layer = (
-    options: GroupCoordinatorOptions
-  ): Layer.Layer<GroupCoordinator, never, CommitLog | SequencerView | CoordinatorPeers | Entropy | Metrics> =>
+  static readonly layer = (options: GroupCoordinatorOptions): Layer.Layer<GroupCoordinator, never, Requirements> =>
     Layer.effect(GroupCoordinator, make(options))
 }
 
@@ -114,7 +114,9 @@ interface State extends ActingParts {
   readonly passing: Latch.Latch
 }
 
-const make = Effect.fnUntraced(function* (options: GroupCoordinatorOptions) {
+export const make = Effect.fnUntraced(function* (
+  options: GroupCoordinatorOptions
+): Effect.fn.Return<GroupCoordinator["Service"], never, Requirements | Scope.Scope> {
   const entropy = yield* Entropy
   const fork = yield* FiberSet.makeRuntime<never, void>()
   const [log, outage] = [yield* CommitLog, yield* DatabaseOutage]
@@ -297,10 +299,7 @@ const isUpToDate = ({ acting, log, view }: State): Effect.Effect<boolean> => {
 const confirm = Effect.fnUntraced(function* (state: State) {
   const { log, view, clock, outage } = state
   const requestedAtMs = monotonicMsOf(clock)
-  const isReached = yield* Effect.match(Effect.timeoutOption(log.barrier, coordinatorLimits.groupCoordinatorDoubtMs), {
-    onFailure: () => false,
-    onSuccess: Option.isSome
-  })
+  const isReached = yield* Effect.isSuccess(Effect.timeout(log.barrier, coordinatorLimits.groupCoordinatorDoubtMs))
   const { stalledMs } = outage.report()
   const isStalled = outage.isConfirmed() || stalledMs >= coordinatorLimits.groupCoordinatorDoubtMs
   if (!isReached || !view.isActing() || isStalled) return undefined
@@ -352,11 +351,9 @@ interface GroupCall<A extends Api> {
   readonly park: () => void
 }
 
-const submit = <A extends Api>(state: State, call: GroupCall<A>): Effect.Effect<ResponseInput<A>> =>
-  call.groupApi.duringOutage === undefined ? send(state, call) : sendUnlessOutage(state, call)
-
 /** Stops waiting for the coordinator when an outage starts, because the next heartbeat may be queued behind this request. */
-const sendUnlessOutage = <A extends Api>(state: State, call: GroupCall<A>): Effect.Effect<ResponseInput<A>> => {
+const submit = <A extends Api>(state: State, call: GroupCall<A>): Effect.Effect<ResponseInput<A>> => {
+  if (call.groupApi.duringOutage === undefined) return send(state, call)
   const { outage, respondDuringOutage } = state
   const fallback = () => respondDuringOutage(call.groupApi, call.request)
   const immediate = outage.isConfirmed() ? fallback() : undefined

@@ -6,6 +6,7 @@ import { memberKey } from "#core/groups/rules/consumer/consumer-group.ts"
 import { decodeMember } from "#core/groups/rules/consumer/consumer-records.ts"
 import { CLASSIC_GROUP_KEY, decodeGroupSnapshot } from "#core/groups/rules/group-record.ts"
 import { reader } from "./group-lag.ts"
+import { detailsOf } from "#core/groups/rules/group-member.ts"
 
 export interface Owner {
   readonly memberId: string
@@ -39,12 +40,7 @@ export const ownersOf = (records: ReadonlyMap<string, Uint8Array>): ((log: Parti
 const readClassic = reader((record): ReadonlyArray<Assignment> => {
   const { protocolType, members } = decodeGroupSnapshot(record)
   if (protocolType !== CONSUMER_PROTOCOL_TYPE) return []
-  return members.map(({ memberId, clientId, clientHost, assignment }) => ({
-    memberId,
-    clientId,
-    clientHost,
-    topics: decodeAssignedPartitions(assignment)
-  }))
+  return members.map((member) => ({ ...detailsOf(member), topics: decodeAssignedPartitions(member.assignment) }))
 })
 
 /** A member owns a partition until it has revoked it. */

@@ -18,8 +18,7 @@ import {
   metadataOf,
   NO_BYTES,
   protocolBytes,
-  detailsOf,
-  type MemberChange
+  detailsOf
 } from "./group-member.ts"
 import {
   type GroupSnapshot,
@@ -27,7 +26,8 @@ import {
   type JoinedMember,
   type MemberProtocol,
   type RequestToken,
-  type HeartbeatRequest
+  type HeartbeatRequest,
+  type MemberTimeouts
 } from "./group-types.ts"
 import { groupLimits } from "./limits.ts"
 import { decodeSubscribedTopics } from "#core/protocol/consumer-protocol.ts"
@@ -178,7 +178,7 @@ export class ClassicGroup extends BaseGroup<GroupMember> {
     return member
   }
 
-  update(member: GroupMember, change: MemberChange): void {
+  update(member: GroupMember, change: MemberTimeouts & Pick<GroupMember, "protocols">): void {
     this.countProtocols(member.protocols, -1)
     this.countProtocols(change.protocols, 1)
     this.count(0, protocolBytes(change.protocols) - protocolBytes(member.protocols))

@@ -9,6 +9,7 @@ import {
   type MemberDetails
 } from "./group-types.ts"
 import { groupLimits } from "./limits.ts"
+import { sumOf } from "#core/model/collections/sum-of.ts"
 
 export const NO_BYTES = new Uint8Array(0)
 
@@ -30,9 +31,6 @@ export interface GroupMember extends MemberClient, MemberTimeouts {
   isNew: boolean
   sessionEndsMs: number
 }
-
-/** What a member may change when it rejoins. */
-export type MemberChange = MemberTimeouts & Pick<GroupMember, "protocols">
 
 /**
  * Copies the protocols and their metadata (`Buffer.slice` would not copy). If a name appears twice, its first
@@ -94,12 +92,8 @@ export const isAlive = (member: GroupMember): boolean =>
   !member.isNew && (member.joinToken !== undefined || member.syncToken !== undefined)
 
 /** Estimates the memory of the protocols, in bytes. */
-export const protocolBytes = (protocols: ReadonlyArray<MemberProtocol>): number => {
-  let bytes = 0
-  for (const { name, metadata } of protocols)
-    bytes += groupLimits.groupProtocolBytes + 2 * name.length + metadata.length
-  return bytes
-}
+export const protocolBytes = (protocols: ReadonlyArray<MemberProtocol>): number =>
+  sumOf(protocols, ({ name, metadata }) => groupLimits.groupProtocolBytes + 2 * name.length + metadata.length)
 
 /** Estimates the memory of a member without its protocols and assignment, in bytes. */
 export const identityBytes = (member: MemberClient): number =>

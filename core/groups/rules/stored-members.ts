@@ -4,7 +4,7 @@ import { GROUP_KEY, memberKey } from "./consumer/consumer-group.ts"
 import { decodeGroupEpoch, decodeMember } from "./consumer/consumer-records.ts"
 import { type ConsumerMember } from "./consumer/consumer-member.ts"
 import { type ConsumerHeartbeatRequest } from "./consumer/consumer-types.ts"
-import { isSameList } from "./consumer/partitions.ts"
+import { isSameList, ascending } from "./consumer/partitions.ts"
 import { type HeartbeatRequest } from "./group-types.ts"
 import { memoized } from "#core/model/collections/memoized.ts"
 
@@ -49,10 +49,7 @@ export const isUnchangedConsumer = (
   return (
     owned.length === member.assigned.size &&
     owned.every(({ topicId, partitions }) =>
-      isSameList(
-        partitions.toSorted((left, right) => left - right),
-        member.assigned.get(topicId)?.partitions ?? []
-      )
+      isSameList(partitions.toSorted(ascending), member.assigned.get(topicId)?.partitions ?? [])
     )
   )
 }
@@ -64,13 +61,8 @@ const findStableConsumer = (records: Records, memberId: string, epoch: number): 
   return member.epoch === epoch && member.state === "stable" ? member : undefined
 }
 
-interface Roster {
-  readonly generation: number
-  readonly memberIds: ReadonlySet<string>
-}
-
 /** A classic record contains the whole group, so it is decoded only once for the requests of all members. */
-const rosterOf = memoized((record: Uint8Array): Roster => {
+const rosterOf = memoized((record: Uint8Array) => {
   const { generation, members } = decodeGroupSnapshot(record)
   return { generation, memberIds: new Set(members.map(({ memberId }) => memberId)) }
 })

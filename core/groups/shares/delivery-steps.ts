@@ -22,6 +22,13 @@ interface Queued {
 
 export type Fork = (effect: Effect.Effect<void>) => void
 
+/** What the classes of this folder need from their agent. */
+export interface ShareParts {
+  readonly log: CommitLog["Service"]
+  readonly nowMs: () => number
+  readonly fork: Fork
+}
+
 export class DeliverySteps {
   readonly #log: Pick<CommitLog["Service"], "submit">
   readonly #fork: Fork

@@ -119,11 +119,7 @@ const readAndDeliver = Effect.fnUntraced(function* (services: DeliveryServices, 
     hold: (each) => void releases.push(each)
   })
   const lockedAtMs = isGraceOver(shares, attempt.startedMs)
-    ? yield* renewLocks(
-        services,
-        attempt,
-        locked.map(({ queue }) => queue)
-      )
+    ? yield* renewLocks(services, attempt, locked)
     : locked.map(() => attempt.startedMs)
   const results = reads.map((read, at) =>
     handOver(services, attempt, { queue: locked[at]!.queue, lockedAtMs: lockedAtMs[at]! }, read)
@@ -150,22 +146,19 @@ const isGraceOver = (shares: ShareSessions, lockedAtMs: number): boolean =>
 const renewLocks = (
   { log, shares }: DeliveryServices,
   { session, lockId, startedMs }: Attempt,
-  queues: ReadonlyArray<ShareQueue>
+  locked: ReadonlyArray<{ readonly queue: ShareQueue }>
 ): Effect.Effect<ReadonlyArray<number>> => {
   const renewedMs = shares.nowMs()
-  const renewals = queues.map((queue) => {
+  const renewals = locked.map(({ queue }) => {
     const ranges = lockedBy(log.state.shares.partition(queue), lockId)
-    const decided = shares.settle(
-      session,
-      queue,
-      ranges.map((range) => ({ ...range, outcome: "renewed" }))
-    )
+    const renewed = ranges.map((range) => ({ ...range, outcome: "renewed" as const }))
+    const decided = shares.settle(session, queue, renewed)
     return Effect.map(decided, (result) => (result === "settled" ? renewedMs : startedMs))
   })
   shares.steps.flush()
   return Effect.timeoutOrElse(Effect.all(renewals), {
     duration: shareLimits.shareCommitWaitMs,
-    orElse: () => Effect.succeed(queues.map(() => startedMs))
+    orElse: () => Effect.succeed(locked.map(() => startedMs))
   })
 }
 

@@ -10,25 +10,19 @@
 import { Effect } from "effect"
 import { shareGroupConfigOf } from "#core/config/share-config.ts"
 import { isSameList } from "#core/groups/rules/consumer/partitions.ts"
-import { type CommitLog } from "#core/log/commit-log.ts"
 import { type ChangeShareMember, memberBytesMax, type ShareMember } from "#core/log/features/shares/format.ts"
 import { shareLogLimits } from "#core/log/features/shares/limits.ts"
 import { type ShareGroupHeartbeat } from "#core/protocol/api/76-share-group-heartbeat.ts"
 import { DONE, errorCodes, type Outcome, refusal } from "#core/protocol/error-codes.ts"
 import { type RequestOf, type ResponseInput } from "#core/protocol/schema.ts"
-import { type Fork } from "./delivery-steps.ts"
+import { type ShareParts } from "./delivery-steps.ts"
 import { groupIdProblem, SHARE_OUTCOMES, toOutcome } from "./share-errors.ts"
 
 type Request = RequestOf<typeof ShareGroupHeartbeat> & Pick<ShareMember, "clientId" | "clientHost">
 type Response = ResponseInput<typeof ShareGroupHeartbeat>
 type Member = NonNullable<ChangeShareMember["member"]>
 
-interface Parts {
-  readonly log: CommitLog["Service"]
-  readonly epoch: number
-  readonly nowMs: () => number
-  readonly fork: Fork
-}
+type Parts = ShareParts & { readonly epoch: number }
 
 const [JOINING_EPOCH, LEAVING_EPOCH] = [0, -1]
 const UNKNOWN_MEMBER = refusal(

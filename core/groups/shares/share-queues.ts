@@ -9,13 +9,13 @@
  */
 import { Effect, type Latch } from "effect"
 import { type ShareGroupConfig, shareGroupConfigOf } from "#core/config/share-config.ts"
-import { type CommitLog } from "#core/log/commit-log.ts"
 import { offsetCountOf } from "#core/log/features/shares/offset-ranges.ts"
 import { availableOf, type SharePlace } from "#core/log/features/shares/share-partition.ts"
 import { partitionKeyOf } from "#core/log/format/partition.ts"
 import { type AppliedEntry, type PartitionState } from "#core/log/state/log-state.ts"
 import { lastStableOffsetOf } from "#core/log/state/transaction-log.ts"
 import { shareLimits } from "./limits.ts"
+import { type ShareParts } from "./delivery-steps.ts"
 
 interface Waiter {
   readonly recordsMax: number
@@ -38,21 +38,17 @@ export interface Supply {
   readonly available: number
 }
 
-interface Parts {
-  readonly log: CommitLog["Service"]
-  readonly region: string
-  readonly nowMs: () => number
-}
+export type QueueParts = ShareParts & { readonly region: string }
 
 export const readableOffsetOf = (state: PartitionState, { isCommittedOnly }: ShareGroupConfig): number =>
   isCommittedOnly ? lastStableOffsetOf(state) : state.highWatermark
 
 export class ShareQueues {
-  readonly #parts: Parts
+  readonly #parts: QueueParts
   /** The queues by partition and group. */
   readonly #queues = new Map<string, Map<string, ShareQueue>>()
 
-  constructor(parts: Parts) {
+  constructor(parts: QueueParts) {
     this.#parts = parts
   }
 
@@ -134,11 +130,8 @@ export class ShareQueues {
   noteEntry({ grown, effects }: AppliedEntry): void {
     if (this.#queues.size === 0) return
     const changed = new Set<ShareQueue>()
-    for (const {
-      topic: { topicId },
-      partition
-    } of grown)
-      this.#queues.get(partitionKeyOf({ topicId, partition }))?.forEach((queue) => changed.add(queue))
+    for (const { topic, partition } of grown)
+      this.#queues.get(partitionKeyOf({ topicId: topic.topicId, partition }))?.forEach((queue) => changed.add(queue))
     for (const effect of effects) {
       if (effect.kind !== "share-updated") continue
       const queue = this.#queues.get(partitionKeyOf(effect))?.get(effect.groupId)

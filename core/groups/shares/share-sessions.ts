@@ -11,10 +11,10 @@ import { type CommitLog } from "#core/log/commit-log.ts"
 import { partitionKeyOf, type TopicPartition } from "#core/log/format/partition.ts"
 import { errorCodes, type Outcome, refusal } from "#core/protocol/error-codes.ts"
 import { monotonicMsOf } from "#core/runtime/monotonic.ts"
-import { type CausedRange, RELEASE, settledAs } from "./acknowledgements.ts"
+import { type CausedRange, RELEASE, settledAs, type HeldRange } from "./acknowledgements.ts"
 import { DeliverySteps, type Fork, type StepResult } from "./delivery-steps.ts"
 import { shareLimits } from "./limits.ts"
-import { ShareQueues } from "./share-queues.ts"
+import { ShareQueues, type QueueParts } from "./share-queues.ts"
 import { ShareSession } from "./share-session.ts"
 import { ShareTelemetry } from "./share-telemetry.ts"
 
@@ -39,12 +39,8 @@ export const makeShareSessions = Effect.fnUntraced(function* (
 ): Effect.fn.Return<ShareSessions, never, Scope.Scope> {
   const clock = yield* Clock.Clock
   const run = yield* FiberSet.makeRuntime<never, void>()
-  const sessions = new ShareSessions({
-    log,
-    region,
-    nowMs: () => monotonicMsOf(clock),
-    fork: (effect) => void run(effect)
-  })
+  const fork: Fork = (effect) => void run(effect)
+  const sessions = new ShareSessions({ log, region, nowMs: () => monotonicMsOf(clock), fork })
   const stop = log.onApplied((entry) => sessions.queues.noteEntry(entry))
   yield* Effect.addFinalizer(() => Effect.sync(stop))
   return sessions
@@ -63,7 +59,7 @@ export class ShareSessions {
   #partitionCount = 0
   #isSweeping = false
 
-  constructor(parts: ConstructorParameters<typeof ShareQueues>[0] & { readonly fork: Fork }) {
+  constructor(parts: QueueParts) {
     this.#log = parts.log
     this.nowMs = parts.nowMs
     this.fork = parts.fork
@@ -176,13 +172,9 @@ export class ShareSessions {
     const isCounted = !(session.isClosed && this.isDraining)
     for (const held of session.takeExpired(nowMs)) {
       const config = this.configOf(session.groupId)
-      void this.settle(
-        session,
-        held,
-        held.ranges.map((range) =>
-          isCounted ? { ...settledAs(range, RELEASE, config), cause } : { ...range, outcome: "released", cause }
-        )
-      )
+      const release = (range: HeldRange): CausedRange =>
+        isCounted ? { ...settledAs(range, RELEASE, config), cause } : { ...range, outcome: "released", cause }
+      void this.settle(session, held, held.ranges.map(release))
     }
   }
 

@@ -5,7 +5,6 @@
  * session also releases the records that its last request accepts. Those must not count as expired or discarded.
  */
 import { Effect } from "effect"
-import { type CommitLog } from "#core/log/commit-log.ts"
 import { offsetCountOf, rangesOutside, splitRanges } from "#core/log/features/shares/offset-ranges.ts"
 import { type PendingRange, type SharePlace } from "#core/log/features/shares/share-partition.ts"
 import { partitionKeyOf } from "#core/log/format/partition.ts"
@@ -13,14 +12,8 @@ import { truncate } from "#core/model/text/user-text.ts"
 import { type EventName, logEvent } from "#core/telemetry/log-events.ts"
 import { LogLimiter } from "#core/telemetry/log-limiter.ts"
 import { type CausedRange, type SettlementCause } from "./acknowledgements.ts"
-import { type Fork, type StepResult } from "./delivery-steps.ts"
+import { type StepResult, type ShareParts } from "./delivery-steps.ts"
 import { shareLimits } from "./limits.ts"
-
-interface Parts {
-  readonly log: Pick<CommitLog["Service"], "state">
-  readonly nowMs: () => number
-  readonly fork: Fork
-}
 
 export class ShareTelemetry {
   readonly records: Record<"delivered" | "redelivered" | "discarded" | SettlementCause, number> = {
@@ -35,12 +28,12 @@ export class ShareTelemetry {
     timeout: 0,
     session_closed: 0
   }
-  readonly #parts: Parts
+  readonly #parts: ShareParts
   readonly #limiter = new LogLimiter({ pauseMs: shareLimits.shareLogMs, keysMax: shareLimits.shareLoggedGroupsMax })
   /** For each share partition, the ranges whose locks the settlements in flight will end. */
   readonly #ending = new Map<string, Set<ReadonlyArray<CausedRange>>>()
 
-  constructor(parts: Parts) {
+  constructor(parts: ShareParts) {
     this.#parts = parts
   }
 

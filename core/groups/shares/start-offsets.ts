@@ -39,18 +39,15 @@ export const startPartitions = Effect.fnUntraced(function* (
     isOverridden(state) || isInBothClusters(log.state, state.topic)
   const searching = withRunPermits(services)
   // A search reads records, and the topic may have been pinned to another region during a wait.
-  const find = (state: PartitionState) =>
-    isForeignTopic(state.topic, cluster.region)
-      ? Effect.succeed([])
-      : Effect.match(
-          mayHaveBacklog(state)
-            ? Effect.succeed(state.logStartOffset)
-            : findStartOffset(searching, state, config, floorsOf(state)),
-          {
-            onFailure: () => [],
-            onSuccess: (offset) => [{ topicId: state.topic.topicId, partition: state.partition, offset }]
-          }
-        )
+  const find = (state: PartitionState) => {
+    if (isForeignTopic(state.topic, cluster.region)) return Effect.succeed([])
+    const at = (offset: number) => [{ topicId: state.topic.topicId, partition: state.partition, offset }]
+    if (mayHaveBacklog(state)) return Effect.succeed(at(state.logStartOffset))
+    return Effect.match(findStartOffset(searching, state, config, floorsOf(state)), {
+      onFailure: () => [],
+      onSuccess: at
+    })
+  }
   const offsets = (yield* Effect.forEach(partitions, find, { concurrency: limits.indexPageReadsInFlight })).flat()
   const { result } = yield* log.submit({ kind: "start-shares", groupId, offsets })
   if (result === "full") services.shares.telemetry.noteLimitReached(groupId, SHARE_OUTCOMES.full)

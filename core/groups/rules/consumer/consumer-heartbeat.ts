@@ -24,6 +24,7 @@ import { reconcile } from "./reconcile.ts"
 import { reassignIfDue, hasOtherTopics, type KnownTopics, hasChangedPermissions } from "./target.ts"
 import { type Problem } from "../base-group.ts"
 import { type MemberName } from "../group-types.ts"
+import { sumOf } from "#core/model/collections/sum-of.ts"
 
 export interface Heartbeat {
   readonly event: GroupEvent
@@ -66,11 +67,7 @@ export const formProblem = (
     : undefined
 }
 
-export const namesBytes = (names: ReadonlyArray<string>): number => {
-  let bytes = 0
-  for (const name of names) bytes += 2 * name.length + 2
-  return bytes
-}
+export const namesBytes = (names: ReadonlyArray<string>): number => sumOf(names, (name) => 2 * name.length + 2)
 
 /** `bytes` is how much the request would increase the member's memory use. */
 export const findLimitProblem = (
@@ -198,7 +195,12 @@ export const heartbeat = (context: Heartbeat): ConsumerHeartbeatResponse => {
     bumpEpoch(event, group, `member ${member.memberId} may see other topics`)
   else if (hasOtherTopics(group, known)) bumpEpoch(event, group, "topics have changed")
   reassignIfDue(group, known, settings, event.nowMs, member)
-  reconcileMember(context, member, hasNewSubscription)
+  const owned = request.topicPartitions
+  if (reconcile({ group, member, owned, hasNewSubscription, isSubscribed: isSubscribedOf(known, member) })) {
+    // The member must revoke its partitions within its rebalance timeout.
+    member.revokeEndsMs = member.state === "unrevoked" ? event.nowMs + member.rebalanceTimeoutMs : Infinity
+    group.wakeBy(member.revokeEndsMs)
+  }
   member.sessionEndsMs = event.nowMs + settings.sessionTimeoutMs
   group.wakeBy(member.sessionEndsMs)
   const isFull =
@@ -294,16 +296,6 @@ export const bumpEpoch = (event: GroupEvent, group: ConsumerGroup, reason: strin
   group.epoch += 1
   group.dirty.add(GROUP_KEY)
   event.rebalancing(group, reason)
-}
-
-const reconcileMember = (context: Heartbeat, member: ConsumerMember, hasNewSubscription: boolean): void => {
-  const { event, group, known, request } = context
-  const owned = request.topicPartitions
-  const isSubscribed = isSubscribedOf(known, member)
-  if (!reconcile({ group, member, owned, hasNewSubscription, isSubscribed })) return
-  // The member must revoke its partitions within its rebalance timeout.
-  member.revokeEndsMs = member.state === "unrevoked" ? event.nowMs + member.rebalanceTimeoutMs : Infinity
-  group.wakeBy(member.revokeEndsMs)
 }
 
 /**

@@ -23,7 +23,7 @@ import { assignmentBytes, findSubscription } from "./classic-members.ts"
 import { ConsumerGroup, GROUP_KEY, memberKey, targetKey } from "./consumer-group.ts"
 import { type ConsumerMember, isReconciledTo, newConsumer } from "./consumer-member.ts"
 import { type ConsumerGroupSettings, type GroupTopics } from "./consumer-types.ts"
-import { heldSince, NO_PARTITIONS, type TopicPartitions } from "./partitions.ts"
+import { heldSince, NO_PARTITIONS, type TopicPartitions, ascending } from "./partitions.ts"
 import { type KnownTopics, rememberTopics } from "./target.ts"
 import { type Problem } from "../base-group.ts"
 import { type ResponseAction } from "../group-types.ts"
@@ -113,7 +113,7 @@ const assignedTo = ({ assignment, memberId }: GroupMember, topics: GroupTopics):
   for (const { topic, partitions } of decoded.assignedPartitions) {
     const known = topics.topicByName(topic)
     if (known === undefined) continue
-    const all = [...new Set([...(target.get(known.topicId) ?? []), ...partitions])].sort((a, b) => a - b)
+    const all = [...new Set([...(target.get(known.topicId) ?? []), ...partitions])].sort(ascending)
     const existing = all.filter((partition) => partition >= 0 && partition < known.partitions.length)
     if (existing.length > 0) target.set(known.topicId, existing)
   }

@@ -19,6 +19,8 @@ export type HeldPartitions = ReadonlyMap<Uuid, Held>
 export const NO_PARTITIONS: TopicPartitions = new Map()
 export const NOTHING_HELD: HeldPartitions = new Map()
 
+export const ascending = (a: number, b: number): number => a - b
+
 export const isSameList = <Item extends number | string>(a: ReadonlyArray<Item>, b: ReadonlyArray<Item>): boolean =>
   a === b || (a.length === b.length && a.every((item, index) => item === b[index]))
 

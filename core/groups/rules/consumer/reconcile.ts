@@ -84,10 +84,13 @@ const advance = (step: Step): boolean => {
   const wanted: Array<readonly [Uuid, ReadonlyArray<number>]> = []
   for (const topicId of new Set([...member.assigned.keys(), ...member.target.keys()])) {
     const target = isSubscribed(topicId) ? (member.target.get(topicId) ?? []) : []
-    const compared = compare(member.assigned.get(topicId), target)
-    if (compared.kept.partitions.length > 0) kept.set(topicId, compared.kept)
-    if (compared.lost.partitions.length > 0) revoking.set(topicId, compared.lost)
-    if (compared.wanted.length > 0) wanted.push([topicId, compared.wanted])
+    const held = member.assigned.get(topicId) ?? { partitions: [], since: [] }
+    const [inTarget, inHeld] = [new Set(target), new Set(held.partitions)]
+    const keeps = filterHeld(held, (partition) => inTarget.has(partition))
+    const loses = filterHeld(held, (partition) => !inTarget.has(partition))
+    if (keeps.partitions.length > 0) kept.set(topicId, keeps)
+    if (loses.partitions.length > 0) revoking.set(topicId, loses)
+    wanted.push([topicId, target.filter((partition) => !inHeld.has(partition))])
   }
   if (revoking.size > 0 && ownsAnyOf(revoking, step.owned)) {
     return change(step, { epoch: member.epoch, state: "unrevoked", assigned: kept, revoking })
@@ -106,29 +109,10 @@ const advance = (step: Step): boolean => {
   return change(step, { epoch, state, assigned, revoking: NOTHING_HELD })
 }
 
-/**
- * Splits partitions into those that the member keeps, loses and still needs. `held` and `target` are both sorted, so
- * one pass is enough.
- */
-const compare = (
-  held: Held | undefined,
-  target: ReadonlyArray<number>
-): { readonly kept: Held; readonly lost: Held; readonly wanted: ReadonlyArray<number> } => {
-  const kept = { partitions: [] as Array<number>, since: [] as Array<number> }
-  const lost = { partitions: [] as Array<number>, since: [] as Array<number> }
-  const wanted: Array<number> = []
-  let next = 0
-  for (const [index, partition] of (held?.partitions ?? []).entries()) {
-    for (; next < target.length && target[next]! < partition; next += 1) wanted.push(target[next]!)
-    const isKept = target[next] === partition
-    if (isKept) next += 1
-    const to = isKept ? kept : lost
-    to.partitions.push(partition)
-    to.since.push(held!.since[index]!)
-  }
-  for (; next < target.length; next += 1) wanted.push(target[next]!)
-  return { kept, lost, wanted }
-}
+const filterHeld = ({ partitions, since }: Held, matches: (partition: number) => boolean): Held => ({
+  partitions: partitions.filter(matches),
+  since: since.filter((_, at) => matches(partitions[at]!))
+})
 
 /**
  * Whether the member still owns any partition in `held`. A member that does not report its partitions is assumed to own

@@ -14,6 +14,7 @@
 import { type Uuid } from "#core/model/uuid.ts"
 import { type AssignedMember, type Assignor } from "./assignor.ts"
 import { isSameList, isSamePartitions, type TopicPartitions } from "./partitions.ts"
+import { sumOf } from "#core/model/collections/sum-of.ts"
 
 const ROUNDS_MAX = 16
 const FREE = -1
@@ -96,8 +97,7 @@ const spreadEvenly = (topics: ReadonlyArray<Uuid>, owners: Owners, loads: Int32A
  * members that already have more than the even share, and then to the last members in the list.
  */
 const computeShares = (topics: ReadonlyArray<Uuid>, owners: Owners, loads: Int32Array): Int32Array => {
-  let total = 0
-  for (const topicId of topics) total += owners.get(topicId)!.length
+  const total = sumOf(topics, (topicId) => owners.get(topicId)!.length)
   const quota = Math.floor(total / loads.length)
   let withOneMore = total % loads.length
   return loads.map((load, index) => {
