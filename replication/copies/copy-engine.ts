@@ -131,6 +131,13 @@ export const copySegment = Effect.fnUntraced(function* (
   return yield* withValidCopy(engine, address, target, (bytes) => putInto(engine, address, target, bytes, "if-absent"))
 })
 
+export const hasCopy = (result: CopyResult | undefined): boolean =>
+  result?.kind === "copied" || result?.kind === "found"
+
+export const isTargetFailure = (result: CopyResult): boolean => result.kind === "failed" && result.role === "target"
+
+const COUNTER_NAMES = { found: "found", "no-copy": "noCopy", damaged: "damaged", failed: "failed" } as const
+
 /** Counts a result, and pauses the target if it failed. */
 export const noteResult = (
   { counters, targetPauses, clock }: CopyEngine,
@@ -139,28 +146,13 @@ export const noteResult = (
   copied: "copied" | "replaced" = "copied"
 ): void => {
   const ofTarget = counters[name]!
-  switch (result.kind) {
-    case "copied":
-      ofTarget[copied]++
-      ofTarget.copiedBytes += result.bytes
-      return targetPauses.ended(name)
-    case "found":
-      ofTarget.found++
-      return targetPauses.ended(name)
-    case "no-copy":
-      ofTarget.noCopy++
-      return
-    case "damaged":
-      ofTarget.damaged++
-      return
-    case "failed":
-      ofTarget.failed++
-      if (result.role === "source") return
-      ofTarget.writeFailures++
-      targetPauses.failed(name, monotonicMsOf(clock))
-      return
-    case "closed":
-  }
+  if (result.kind === "closed") return
+  ofTarget[result.kind === "copied" ? copied : COUNTER_NAMES[result.kind]]++
+  if (result.kind === "copied") ofTarget.copiedBytes += result.bytes
+  if (hasCopy(result)) targetPauses.ended(name)
+  if (!isTargetFailure(result)) return
+  ofTarget.writeFailures++
+  targetPauses.failed(name, monotonicMsOf(clock))
 }
 
 /**
@@ -247,7 +239,7 @@ const checkTarget = Effect.fnUntraced(function* (engine: CopyEngine, address: Se
     return why === undefined ? FOUND : damaged(target, why)
   }
   if (read.failure.reason === "NotFound") return undefined
-  return isDamage(read.failure) ? damaged(target, read.failure.message) : failed("target", target, read.failure)
+  return isDamage(read.failure) ? damaged(target, read.failure.message) : failed("target", target, read.failure.message)
 })
 
 const copyFrom = Effect.fnUntraced(function* (
@@ -266,12 +258,8 @@ const copyFrom = Effect.fnUntraced(function* (
   if (Result.isFailure(head)) return yield* sourceError(engine, key, source, head.failure)
   const { objectBytes } = head.success
   if (objectBytes > limits.segmentBytesMax) {
-    return yield* sourceDamaged(
-      engine,
-      key,
-      source,
-      `the object has ${objectBytes} bytes, which exceeds the maximum segment size`
-    )
+    const why = `the object has ${objectBytes} bytes, which exceeds the maximum segment size`
+    return yield* sourceDamaged(engine, key, source, why)
   }
   const copyThrough = Effect.fnUntraced(function* (pooled: Buffer) {
     const get = store.get(key, undefined, pooled)
@@ -316,9 +304,10 @@ export const putInto = Effect.fnUntraced(function* (
   )
   ended(outcomeOfPut(put, monotonicMsOf(clock) - startedAtMs - extraPutMs(bytes.length)))
   if (Result.isSuccess(put)) return { kind: "copied", bytes: bytes.length }
-  if (mode === "replacing" || put.failure.reason !== "AlreadyExists") return failed("target", target, put.failure)
+  const failure = failed("target", target, put.failure.message)
+  if (mode === "replacing" || put.failure.reason !== "AlreadyExists") return failure
   // The object exists already: a slow PUT of the segment's writer, or another agent's copy, arrived first.
-  return (yield* checkTarget(engine, address, target)) ?? failed("target", target, put.failure)
+  return (yield* checkTarget(engine, address, target)) ?? failure
 })
 
 /** Validates a whole segment and returns its fault, if any. It yields to the event loop between steps. */
@@ -330,17 +319,12 @@ export const validateSegment = Effect.fnUntraced(function* (bytes: Buffer, addre
   }
 })
 
-const sourceError = (
-  engine: CopyEngine,
-  key: string,
-  source: Bucket,
-  error: ObjectStoreError
-): Effect.Effect<CopyResult> => {
-  if (error.reason === "NotFound") return Effect.succeed({ kind: "no-copy" })
+const sourceError = (engine: CopyEngine, key: string, source: Bucket, error: ObjectStoreError) => {
+  if (error.reason === "NotFound") return Effect.succeed<CopyResult>({ kind: "no-copy" })
   if (isDamage(error)) return sourceDamaged(engine, key, source, error.message)
   engine.sourcePauses.failed(source.name, monotonicMsOf(engine.clock))
   engine.counters[source.name]!.readFailures++
-  return Effect.succeed(failed("source", source, error))
+  return Effect.succeed(failed("source", source, error.message))
 }
 
 const sourceDamaged = (engine: CopyEngine, key: string, source: Bucket, why: string): Effect.Effect<CopyResult> => {
@@ -355,11 +339,8 @@ export const readTimeoutMsOf = (bytes: number): number =>
 export const isDamage = ({ reason }: ObjectStoreError): boolean =>
   reason === "Corrupt" || reason === "RangeNotSatisfiable"
 
-const FOUND: CopyResult = { kind: "found" }
-const damaged = ({ name }: Bucket, why: string): CopyResult => ({ kind: "damaged", bucket: name, why })
-const failed = (role: "target" | "source", { name }: Bucket, { message }: ObjectStoreError): CopyResult => ({
-  kind: "failed",
-  role,
-  bucket: name,
-  why: message
-})
+export const FOUND: CopyResult = { kind: "found" }
+export const damaged = ({ name }: Bucket, why: string): CopyResult => ({ kind: "damaged", bucket: name, why })
+export const failed = (role: "target" | "source", { name }: Bucket, why: string): CopyResult => {
+  return { kind: "failed", role, bucket: name, why }
+}

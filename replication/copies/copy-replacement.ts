@@ -23,6 +23,8 @@ import { within } from "#replication/quorum/timeouts.ts"
 import {
   type CopyEngine,
   type CopyResult,
+  failed,
+  FOUND,
   isDamage,
   putInto,
   readTimeoutMsOf,
@@ -34,13 +36,8 @@ import { type ExpectedSegment } from "./expected.ts"
 type CopyState =
   | { readonly kind: "valid" }
   | { readonly kind: "absent" }
-  | {
-      readonly kind: "damaged"
-      readonly why: string
-      readonly bytes: Buffer | undefined
-      /** True if the GET response was shorter than the object, which indicates damage in transit. */
-      readonly isCut: boolean
-    }
+  /** `isCut` is true if the GET response was shorter than the object, which indicates damage in transit. */
+  | { readonly kind: "damaged"; readonly why: string; readonly bytes: Buffer | undefined; readonly isCut: boolean }
   | { readonly kind: "unknown"; readonly error: ObjectStoreError }
 
 /** Reads the whole copy and checks it. */
@@ -93,11 +90,11 @@ const verifyTwice = Effect.fnUntraced(function* (
   segment: ExpectedSegment
 ): Effect.fn.Return<CopyResult | undefined> {
   const first = yield* verifyCopy(target, segment)
-  if (first.kind === "valid") return { kind: "found" }
+  if (first.kind === "valid") return FOUND
   const second = yield* verifyCopy(target, segment)
-  if (second.kind === "valid") return { kind: "found" }
+  if (second.kind === "valid") return FOUND
   const unknown = first.kind === "unknown" ? first : second.kind === "unknown" ? second : undefined
-  if (unknown !== undefined) return { kind: "failed", role: "target", bucket: target.name, why: unknown.error.message }
+  if (unknown !== undefined) return failed("target", target, unknown.error.message)
   if (first.kind === "absent" && second.kind === "absent") return undefined
   if (first.kind === "damaged" && second.kind === "damaged" && !first.isCut && !second.isCut) {
     const { bytes } = first
@@ -105,5 +102,5 @@ const verifyTwice = Effect.fnUntraced(function* (
     if (isSame) return undefined
   }
   const why = "two reads of a damaged copy returned different results, so the stored copy may be valid"
-  return { kind: "failed", role: "target", bucket: target.name, why }
+  return failed("target", target, why)
 })

@@ -22,9 +22,13 @@ import { portLimits } from "#core/ports/limits.ts"
 import { type MetadataError, type MetadataStore } from "#core/ports/metadata-store.ts"
 import { type SegmentAddress, segmentKey } from "#core/segment/segment-key.ts"
 import { type TopologyBucketSet } from "#regions/topology/topology.ts"
-import { decodeList, garbageSetOf } from "#replication/garbage-collection/garbage-lists.ts"
+import {
+  decodeList,
+  garbageSetOf,
+  readFirstPeriodMs,
+  readFirstPeriods
+} from "#replication/garbage-collection/garbage-lists.ts"
 import { bucketsOf, type Stay } from "#replication/quorum/expected-buckets.ts"
-import { readFirstPeriods } from "../garbage-collection/garbage-lists.ts"
 import { scrubLimits } from "./limits.ts"
 
 /** A half-open range of creation times in one bucket set. It has no end if `beforeMs` is undefined. */
@@ -166,10 +170,8 @@ const isWithin = ({ fromMs, beforeMs }: TimeRange, createdAtMs: number): boolean
   createdAtMs >= fromMs && (beforeMs === undefined || createdAtMs < beforeMs)
 
 /** Returns whether segment lists have been written since the beginning of the log. */
-export const areListsComplete = Effect.fnUntraced(function* (store: MetadataStore["Service"], shard: number) {
-  const query = { shard, bucketSet: "", fromMs: 0, beforeMs: 1, limit: 1 }
-  return (yield* store.segmentLists(query)).length > 0
-})
+export const areListsComplete = (store: MetadataStore["Service"], shard: number) =>
+  Effect.map(readFirstPeriodMs({ store, shard }, [""], { beforeMs: 1 }), Number.isFinite)
 
 /** Reads about `scrubLimits.scrubRangeSegments` listed segments, and returns where they end. */
 const readLists = Effect.fnUntraced(function* (store: MetadataStore["Service"], shard: number, from: TimeRange) {
@@ -205,11 +207,8 @@ export const noteClosedThrough = Effect.fnUntraced(function* (source: ScrubSourc
  * Returns the recorded creation time for which no segment could be committed for at least `scrubLimits.orphanGraceMs`,
  * or -1 if none is known.
  */
-export const readClosedPastGrace = Effect.fnUntraced(function* ({
-  store,
-  shard,
-  nowMs
-}: Omit<ScrubSource, "residents">) {
+export const readClosedPastGrace = Effect.fnUntraced(function* (source: Omit<ScrubSource, "residents">) {
+  const { store, shard, nowMs } = source
   const span = spanOf(nowMs())
   if (span < 2) return -1
   // If the key was never written, the value is 0. That is safe, because no segment was created at time 0.

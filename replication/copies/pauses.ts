@@ -4,6 +4,7 @@
  */
 import { type Backoff, pauseAfter } from "#core/model/backoff.ts"
 import { BoundedMap } from "#core/model/collections/bounded-map.ts"
+import { limits } from "#core/model/limits.ts"
 
 /** If there are more than `namesMax` names, the oldest one is forgotten. */
 export class Pauses {
@@ -35,3 +36,7 @@ export class Pauses {
     this.#byName.delete(name)
   }
 }
+
+/** Returns the backoff of segments that could not be copied. */
+export const makeRowPauses = (segmentsMax: number): Pauses =>
+  new Pauses({ firstMs: limits.repairRowPauseMs, maxMs: limits.repairRowPauseMaxMs }, segmentsMax)

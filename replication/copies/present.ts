@@ -107,6 +107,18 @@ export const listPage = (
   return within(bucket, prefix, "list", copyLimits.bucketCallMs, list)
 }
 
+/** Returns the keys of all pages. `listAfter` must request `portLimits.listKeysMax` objects. */
+export const listAllKeys = Effect.fnUntraced(function* (
+  listAfter: (key: string | undefined) => Effect.Effect<ReadonlyArray<ObjectHead>, ObjectStoreError>
+): Effect.fn.Return<ReadonlyArray<string>, ObjectStoreError> {
+  const keys: Array<string> = []
+  while (true) {
+    const heads = yield* listAfter(keys.at(-1))
+    for (const { key } of heads) keys.push(key)
+    if (heads.length < portLimits.listKeysMax) return keys
+  }
+})
+
 /** Deletes up to `portLimits.deleteKeysMax` objects with one request. */
 export const deleteKeys = (bucket: Bucket, keys: ReadonlyArray<string>): Effect.Effect<void, ObjectStoreError> =>
   within(bucket, keys[0]!, "delete", copyLimits.bucketCallMs, bucket.store.deleteMany(keys))

@@ -18,7 +18,15 @@ import { type Bucket, type ObjectStoreError } from "#core/ports/object-store.ts"
 import { monotonicMsOf } from "#core/runtime/monotonic.ts"
 import { type SegmentAddress, segmentKey } from "#core/segment/segment-key.ts"
 import { type Stay } from "#replication/quorum/expected-buckets.ts"
-import { acceptsCopies, type CopyEngine, type CopyResult, copySegment, noteResult } from "./copy-engine.ts"
+import {
+  acceptsCopies,
+  type CopyEngine,
+  type CopyResult,
+  copySegment,
+  hasCopy,
+  isTargetFailure,
+  noteResult
+} from "./copy-engine.ts"
 import { type TimeRange } from "./expected.ts"
 import { type Pauses } from "./pauses.ts"
 import { deleteKeys, withRetries } from "./present.ts"
@@ -123,7 +131,7 @@ const reconcileCopy = Effect.fnUntraced(function* <D extends DueCopy>(
     return UNNEEDED
   }
   noteResult(engine, target, result, isReplacement ? "replaced" : "copied")
-  const isSettled = result.kind === "copied" || result.kind === "found"
+  const isSettled = hasCopy(result)
   if (isSettled && !isReplacement) return { isSettled, result }
   if (task.blamesTargetAlone === true && isTargetFailure(result)) return { isSettled, result }
   const failures = retries?.failed(address.segmentId, monotonicMsOf(engine.clock))
@@ -141,8 +149,6 @@ const createCopy = Effect.fnUntraced(function* <D extends DueCopy>(
   if (replace === undefined || !isDamagedIn(target, result)) return { result, isReplacement: false }
   return { result: yield* replace(due), isReplacement: true }
 })
-
-export const isTargetFailure = (result: CopyResult): boolean => result.kind === "failed" && result.role === "target"
 
 export const isDamagedIn = ({ name }: Bucket, result: CopyResult): boolean =>
   result.kind === "damaged" && result.bucket === name

@@ -23,6 +23,7 @@ import {
   type ShrunkList
 } from "#core/ports/metadata-store.ts"
 import { makeYielder } from "#core/runtime/slices.ts"
+import { sumOf } from "#core/model/collections/sum-of.ts"
 import { gcLimits } from "./limits.ts"
 
 type Store = MetadataStore["Service"]
@@ -52,13 +53,24 @@ export const listReader = (
     (lists) => {
       const last = lists.at(-1)
       if (last === undefined) return lists
-      const fitting = Math.ceil((lists.length * gcLimits.gcSweepSegments) / Math.max(1, segmentCountOf(lists)))
+      const segments = sumOf(lists, ({ segmentCount }) => segmentCount)
+      const fitting = Math.ceil((lists.length * gcLimits.gcSweepSegments) / Math.max(1, segments))
       const limit = listsPerRead ?? Math.min(fitting, portLimits.segmentListsPerRead)
       query = { ...query, limit, after: { periodMs: last.periodMs, throughSeq: last.throughSeq } }
       return lists
     }
   )
 }
+
+/** Returns the first period of the range in which one of the sets has a list, or Infinity if there is none. */
+export const readFirstPeriodMs = Effect.fnUntraced(function* (
+  { store, shard }: { readonly store: Store; readonly shard: number },
+  bucketSets: ReadonlyArray<string>,
+  range: Pick<ListRange, "fromMs" | "beforeMs"> = {}
+): Effect.fn.Return<number, MetadataError> {
+  const read = (bucketSet: string) => listReader(store, { ...range, shard, bucketSet, listsPerRead: 1 })
+  return Math.min(...(yield* Effect.forEach(bucketSets, read)).flat().map(({ periodMs }) => periodMs))
+})
 
 /** Calls `take` with the lists in order, one page of lists at a time. `take` may shrink the lists. */
 export const forEachListPage = Effect.fnUntraced(function* <E>(
@@ -97,9 +109,6 @@ export const readFirstPeriods = Effect.fnUntraced(function* <Range extends ListR
   }
   return { lists, beforeMs: range.beforeMs as Range["beforeMs"] }
 })
-
-export const segmentCountOf = (lists: ReadonlyArray<SegmentList>): number =>
-  lists.reduce((count, { segmentCount }) => count + segmentCount, 0)
 
 /** Reads the ids of all segments in the garbage lists of the range's bucket set. */
 export const readGarbageIds = Effect.fnUntraced(function* (
@@ -167,6 +176,3 @@ export const decodeList = (list: SegmentList): Effect.Effect<ReadonlyArray<Liste
       return new MetadataError({ reason: "Corrupt", outcome: "definite", operation: "segmentLists", cause })
     }
   })
-
-export const bytesOf = (segments: ReadonlyArray<ListedSegment>): number =>
-  segments.reduce((bytes, { segmentBytes }) => bytes + segmentBytes, 0)

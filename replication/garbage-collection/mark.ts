@@ -37,11 +37,12 @@ export const forEachLiveSegment = Effect.fnUntraced(function* (
 ): Effect.fn.Return<void, WalkError> {
   const { state } = source
   for (const segmentId of (yield* listResidentSegments(state)).segments.keys()) visit(segmentId)
-  const ranges = partitionsOf(state).map((partition) => ({
+  const pagedRangeOf = (partition: PartitionState) => ({
     partition,
     baseOffset: 0,
     nextOffset: partition.residentOffset
-  }))
+  })
+  const ranges = partitionsOf(state).map(pagedRangeOf)
   yield* walkPages(source, ranges, { take: (runs) => runs.forEach(({ segment }) => visit(segment.segmentId)) })
 })
 

@@ -90,11 +90,9 @@ export class ObsoletePages {
   ) {
     if (logStarts.size + abortStarts.size === 0) return
     const { store, log } = this.parts
-    const cleared = Array.from(logStarts, ([partition, offset]) => ({
-      partition,
-      offset,
-      rewrittenRanges: partition.rewrittenRanges
-    }))
+    const cleared = Array.from(logStarts, ([partition, offset]) => {
+      return { partition, offset, rewrittenRanges: partition.rewrittenRanges }
+    })
     const ofRuns = cleared.flatMap(({ partition: { topic, partition }, offset, rewrittenRanges }) =>
       [0, ...rewrittenRanges.map(({ generation }) => generation)].map((generation) => ({
         ...pageKeyOf(topic.topicId, partition, generation),

@@ -17,6 +17,7 @@ import { portLimits } from "#core/ports/limits.ts"
 import { type IndexPage, type MetadataError, type MetadataStore } from "#core/ports/metadata-store.ts"
 import { type ExtentOffsets } from "./extents.ts"
 import { makeYielder } from "#core/runtime/slices.ts"
+import { unlessDamaged } from "#core/log/format/entry-bytes.ts"
 import { gcLimits } from "./limits.ts"
 
 export class IndexUnreadable extends Schema.TaggedError<IndexUnreadable>()("IndexUnreadable", {
@@ -165,3 +166,9 @@ const withRetries = Effect.fnUntraced(function* <A>(
     if (attempt > 1) yield* Effect.sleep(pauseAfter(attempt - 1, backoff))
   }
 })
+
+/** A damaged page has no runs. */
+export const runsOfPage = (page: IndexPage): ReadonlyArray<RunRef> => {
+  const runs = unlessDamaged(() => decodeIndexPage(page))?.runs
+  return runs === undefined ? [] : Array.from({ length: runs.runCount }, (_, index) => runs.run(index))
+}

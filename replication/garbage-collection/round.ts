@@ -22,11 +22,10 @@ import { portLimits } from "#core/ports/limits.ts"
 import { type Bucket, type ObjectStoreError } from "#core/ports/object-store.ts"
 import { segmentKey } from "#core/segment/segment-key.ts"
 import { allBucketsOf, withoutEvacuated } from "#replication/quorum/expected-buckets.ts"
-import { withRetries } from "#replication/copies/present.ts"
+import { deleteKeys, withRetries } from "#replication/copies/present.ts"
 import { laterLogText, readRestoreGuards } from "#replication/copies/scrub/restore-guard.ts"
 import { forgetMissing } from "../copies/copy-engine.ts"
-import { deleteKeys } from "../copies/present.ts"
-import { bytesOf, foundAtMsOf } from "./garbage-lists.ts"
+import { foundAtMsOf } from "./garbage-lists.ts"
 import { gcLimits } from "./limits.ts"
 import { type Marker, markRanges } from "./mark.ts"
 import { ObsoletePages } from "./obsolete-pages.ts"
@@ -37,6 +36,7 @@ import { sweepRange } from "./sweep.ts"
 import { dueAtMsOf, readTasks, replaceTasks, type Task, tasksFor, writeTasks } from "./tasks.ts"
 import { ALL_TIME, hullOf, joinRanges, rangeOfPeriod, type TimeRange } from "./time-range.ts"
 import { expiryTimeOf } from "#core/log/upkeep/clock-doubts.ts"
+import { sumOf } from "#core/model/collections/sum-of.ts"
 
 type RoundError = WalkError | DeleteError | CommitLogError
 
@@ -95,10 +95,8 @@ export const collectOnce = Effect.fnUntraced(function* (collector: Collector): E
     yield* scheduleAudit(parts, audited)
     tasks = yield* readTasks(parts)
   }
-  yield* noteTimestamps(
-    collector,
-    tasks.flatMap(({ kind, atMs }) => (kind === "garbage" || kind === "audited" ? atMs : []))
-  )
+  const awaited = tasks.flatMap(({ kind, atMs }) => (kind === "garbage" || kind === "audited" ? atMs : []))
+  yield* noteTimestamps(collector, awaited)
   // Until every group has a summary, nothing is known to be garbage.
   if (!summaries.every((summary) => summary !== undefined)) return parts.intervalMs
   // After this barrier, the log state includes every change for which a task was read.
@@ -195,10 +193,8 @@ const scheduleDeletion = Effect.fnUntraced(function* (collector: Collector, garb
     ranges.set(foundAtMsOf(list), hullOf(ranges.get(foundAtMsOf(list)), rangeOfPeriod(list.periodMs)))
   }
   const { state } = collector.parts.log
-  yield* writeTasks(
-    collector.parts,
-    [...ranges].flatMap(([atMs, range]) => tasksFor(state, [range], { kind: "garbage", atMs }))
-  )
+  const tasks = [...ranges].flatMap(([atMs, range]) => tasksFor(state, [range], { kind: "garbage", atMs }))
+  yield* writeTasks(collector.parts, tasks)
   yield* noteTimestamps(collector, [...ranges.keys()])
 })
 
@@ -219,7 +215,7 @@ const deleterOf = (round: Round, set: TopologyBucketSet) => {
         return false
       }
       collected.segments += segments.length
-      collected.bytes += bytesOf(segments)
+      collected.bytes += sumOf(segments, ({ segmentBytes }) => segmentBytes)
       return true
     })
   }
@@ -285,16 +281,14 @@ interface DeleterParts {
  *
  * Succeeds only when every bucket of the set has confirmed all deletions.
  */
-export const deleteSegments = (
+export const deleteSegments = Effect.fnUntraced(function* (
   parts: DeleterParts,
   set: TopologyBucketSet,
   segments: ReadonlyArray<ListedSegment>
-): Effect.Effect<void, DeleteError> =>
-  Effect.forEach(
-    Arr.chunksOf(segments, gcLimits.gcDeletesInFlight * portLimits.deleteKeysMax),
-    (batch) => deleteBatch(parts, set, batch),
-    { discard: true }
-  )
+): Effect.fn.Return<void, DeleteError> {
+  for (const batch of Arr.chunksOf(segments, gcLimits.gcDeletesInFlight * portLimits.deleteKeysMax))
+    yield* deleteBatch(parts, set, batch)
+})
 
 const deleteBatch = Effect.fnUntraced(function* (
   parts: DeleterParts,

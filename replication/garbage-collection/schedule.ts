@@ -12,7 +12,7 @@ import { periodOf } from "#core/log/format/segment-list.ts"
 import { limits } from "#core/model/limits.ts"
 import { type MetadataError } from "#core/ports/metadata-store.ts"
 import { type BucketSets } from "#regions/topology/topology.ts"
-import { deleteLists, forEachListPage, garbageSetOf } from "./garbage-lists.ts"
+import { deleteLists, forEachListPage, garbageSetOf, readFirstPeriodMs } from "./garbage-lists.ts"
 import { gcLimits } from "./limits.ts"
 import { SUMMARIES } from "./summaries.ts"
 import { replaceTasks, type Task, type TaskQueue, TASKS, tasksFor, writeTasks } from "./tasks.ts"
@@ -42,10 +42,8 @@ export const scheduleAudit = Effect.fnUntraced(function* (parts: ScheduleParts, 
   const atMs = nowMs + (previous.length === 0 ? 0 : gcLimits.gcAuditPatienceMs)
   const tasks = tasksFor(state, yield* findListedSince(parts, 0), { kind: "audit", atMs })
   // The last task has no end, because segments may date from a time when the database's clock was ahead.
-  yield* writeTasks(
-    parts,
-    tasks.map((task) => (task === tasks.at(-1) ? { ...task, beforeMs: ALL_TIME.beforeMs } : task))
-  )
+  const endless = tasks.map((task) => (task === tasks.at(-1) ? { ...task, beforeMs: ALL_TIME.beforeMs } : task))
+  yield* writeTasks(parts, endless)
   const audited: Task = { kind: "audited", atMs: nowMs, unitMs: 0, fromMs: 0, beforeMs: 0, seq: state.seq }
   yield* replaceTasks(parts, previous, [audited])
 })
@@ -55,11 +53,9 @@ const findListedSince = Effect.fnUntraced(function* (
   { store, shard, bucketSets, log }: ScheduleParts,
   sinceMs: number
 ): Effect.fn.Return<ReadonlyArray<TimeRange>, MetadataError> {
-  const query = { ...ALL_TIME, shard, fromMs: periodOf(sinceMs), limit: 1 }
   const names = [...bucketSets.values()].flatMap(({ name }) => [name, garbageSetOf(name)])
-  const firsts = (yield* Effect.forEach(names, (bucketSet) => store.segmentLists({ ...query, bucketSet }))).flat()
-  if (firsts.length === 0) return []
-  const fromMs = Math.min(...firsts.map(({ periodMs }) => periodMs))
+  const fromMs = yield* readFirstPeriodMs({ store, shard }, names, { fromMs: periodOf(sinceMs) })
+  if (fromMs === Infinity) return []
   const latestMs = Math.max(fromMs, log.state.timeMs, Math.ceil(log.databaseMs()))
   return [{ fromMs, beforeMs: periodOf(latestMs) + limits.segmentListPeriodMs }]
 })

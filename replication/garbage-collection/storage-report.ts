@@ -6,9 +6,7 @@
  */
 import { Array as Arr, Effect } from "effect"
 import { effectiveTopicConfig } from "#core/config/topic-config.ts"
-import { decodeIndexPage } from "#core/log/checkpoint/index-page.ts"
 import { type CommitLog } from "#core/log/commit-log.ts"
-import { unlessDamaged } from "#core/log/format/entry-bytes.ts"
 import { type ListedSegment } from "#core/log/format/segment-list.ts"
 import { generationAt, pageKeyOf } from "#core/log/state/generations.ts"
 import { type PartitionState, type RunRef, type TopicState } from "#core/log/state/log-state.ts"
@@ -21,7 +19,6 @@ import {
   type IndexPage,
   type IndexPageRange,
   type MetadataError,
-  type MetadataStore,
   type SegmentList
 } from "#core/ports/metadata-store.ts"
 import { cleanBytesOf } from "#replication/rewrite/compaction/progress.ts"
@@ -31,8 +28,8 @@ import { unrewrittenBytesOf } from "../rewrite/merge/merge-backlog.ts"
 import { forEachList, foundAtMsOf, garbageSetOf } from "./garbage-lists.ts"
 import { gcLimits } from "./limits.ts"
 import { LiveMarks } from "./mark.ts"
-import { type IndexSource, type OffsetRange, type WalkError, walkPages } from "./page-walk.ts"
-import { dueAtMsOf, readTasks } from "./tasks.ts"
+import { type IndexSource, type OffsetRange, runsOfPage, type WalkError, walkPages } from "./page-walk.ts"
+import { dueAtMsOf, readTasks, type TaskQueue } from "./tasks.ts"
 import { joinRanges } from "./time-range.ts"
 import { sumOf } from "#core/model/collections/sum-of.ts"
 
@@ -164,9 +161,7 @@ const withoutLost = (topic: ByLogState, lostBytes: number): ByLogState => {
   return { ...topic, bytes, lostBytes, unmergedBytes: Math.min(topic.unmergedBytes, bytes), ...dirty }
 }
 
-interface ReportSource {
-  readonly store: MetadataStore["Service"]
-  readonly shard: number
+interface ReportSource extends TaskQueue {
   readonly log: Pick<CommitLog["Service"], "state" | "databaseMs">
   readonly delayMs: number
 }
@@ -235,10 +230,8 @@ const countDeleted = Effect.fnUntraced(function* (
   for (const some of Arr.chunksOf(partitions.flatMap(deletedRangesOf), portLimits.indexRangesPerRead)) {
     for (let ranges: ReadonlyArray<DeletedRange> = some; ranges.length > 0;) {
       const pagesMax = Math.ceil(portLimits.indexPagesPerRead / ranges.length)
-      const lists = yield* readPageRanges(
-        store,
-        ranges.map(({ owner: _owner, ...range }) => ({ ...range, pagesMax }))
-      )
+      const queries = ranges.map(({ owner: _owner, ...range }) => ({ ...range, pagesMax }))
+      const lists = yield* readPageRanges(store, queries)
       const unfinished: Array<DeletedRange> = []
       for (const [index, rows] of lists.entries()) {
         const range = ranges[index]!
@@ -257,12 +250,8 @@ const deletedRangesOf = (partition: PartitionState): ReadonlyArray<DeletedRange>
   const ranges: Array<DeletedRange> = []
   for (let toOffset = Math.min(partition.logStartOffset, partition.residentOffset); toOffset > 0;) {
     const { generation, baseOffset } = generationAt(partition, toOffset - 1)
-    ranges.push({
-      ...pageKeyOf(topicId, partition.partition, generation),
-      fromOffset: baseOffset,
-      toOffset,
-      owner: topicId
-    })
+    const key = pageKeyOf(topicId, partition.partition, generation)
+    ranges.push({ ...key, fromOffset: baseOffset, toOffset, owner: topicId })
     toOffset = baseOffset
   }
   return ranges
@@ -270,13 +259,9 @@ const deletedRangesOf = (partition: PartitionState): ReadonlyArray<DeletedRange>
 
 /** A damaged page counts as empty. The readers that need it report it. */
 const countInPage = (row: IndexPage, { fromOffset, toOffset }: DeletedRange, stored: LiveMarks): number => {
-  const runs = unlessDamaged(() => decodeIndexPage(row))?.runs
-  let bytes = 0
-  for (let index = 0; runs !== undefined && index < runs.runCount; index += 1) {
-    const { baseOffset, nextOffset, byteLength, segment } = runs.run(index)
-    if (baseOffset >= fromOffset && nextOffset <= toOffset && stored.mayBeLive(segment.segmentId)) bytes += byteLength
-  }
-  return bytes
+  const isCounted = ({ baseOffset, nextOffset, segment }: RunRef): boolean =>
+    baseOffset >= fromOffset && nextOffset <= toOffset && stored.mayBeLive(segment.segmentId)
+  return sumOf(runsOfPage(row).filter(isCounted), ({ byteLength }) => byteLength)
 }
 
 /**

@@ -18,7 +18,7 @@ import { type CommitLog, type CommitLogError } from "#core/log/commit-log.ts"
 import { unlessDamaged } from "#core/log/format/entry-bytes.ts"
 import { type PartitionState } from "#core/log/state/log-state.ts"
 import { limits } from "#core/model/limits.ts"
-import { type MetadataError, type MetadataStore, type SegmentList } from "#core/ports/metadata-store.ts"
+import { type MetadataError, type SegmentList } from "#core/ports/metadata-store.ts"
 import { monotonicMs } from "#core/runtime/monotonic.ts"
 import { appendRuns, combineExtents, type Extent, gapsOf, livePartOf } from "./extents.ts"
 import { deleteLists, forEachListPage, shrinkLists, writeLists } from "./garbage-lists.ts"
@@ -32,7 +32,7 @@ import {
   openSummary,
   type StoredSummary
 } from "./summary.ts"
-import { tasksFor, writeTasks } from "./tasks.ts"
+import { type TaskQueue, tasksFor, writeTasks } from "./tasks.ts"
 import { joinRanges, type TimeRange } from "./time-range.ts"
 
 export const SUMMARIES = "gc/summaries"
@@ -41,9 +41,7 @@ export const SUMMARIES = "gc/summaries"
 const RESERVED = 2
 const FILLED = 1
 
-export interface SummaryParts {
-  readonly store: MetadataStore["Service"]
-  readonly shard: number
+export interface SummaryParts extends TaskQueue {
   readonly log: Pick<CommitLog["Service"], "state" | "ownBarrier" | "databaseMs">
 }
 
@@ -61,11 +59,8 @@ export interface Group {
  */
 export const readGroups = Effect.fnUntraced(function* ({ store, shard, log }: SummaryParts) {
   const { seq } = log.state
-  const groups = Array.from({ length: gcLimits.gcGroups }, (_, group): Group => ({
-    group,
-    summary: undefined,
-    rows: []
-  }))
+  const emptyGroup = (group: number): Group => ({ group, summary: undefined, rows: [] })
+  const groups = Array.from({ length: gcLimits.gcGroups }, (_, group) => emptyGroup(group))
   const take = (row: SegmentList): void => {
     const group = groups[row.periodMs / limits.segmentListPeriodMs]
     const summary = row.segmentCount === FILLED ? unlessDamaged(() => openSummary(row.list)) : undefined
@@ -129,9 +124,7 @@ const summarize = Effect.fnUntraced(function* (
   )
   const isCovered = previous?.indexedSeq === coverage.indexedSeq && previous.pendingFromMs === coverage.pendingFromMs
   if (isCovered && changed.length === 0 && gaps.length === 0) return undefined
-  yield* walkPages(source, gaps, {
-    take: (runs, { found }, unread) => appendRuns(found, runs, unread)
-  })
+  yield* walkPages(source, gaps, { take: (runs, { found }, unread) => appendRuns(found, runs, unread) })
   for (const { partition, found } of gaps) extentsOf.set(partition, extentsOf.get(partition)!.concat(found))
   const header = { ...coverage, group: group.group, seq: source.state.seq }
   return { group, summary: encodeSummary(header, withinLimit(extentsOf)), changed: joinRanges(changed) }
@@ -168,14 +161,11 @@ const save = Effect.fnUntraced(function* (
   }))
   yield* writeLists(store, reserved)
   yield* log.ownBarrier
-  const filled = reserved.map((row, index) => ({ ...row, segmentCount: FILLED, list: updates[index]!.summary.bytes }))
-  yield* shrinkLists(
-    store,
-    filled.map((row) => ({ ...row, countBefore: RESERVED }))
-  )
-  yield* deleteLists(
-    store,
-    updates.flatMap(({ group }) => group.rows.splice(0))
-  )
+  const filled = reserved.map((row, index) => {
+    return { ...row, segmentCount: FILLED, countBefore: RESERVED, list: updates[index]!.summary.bytes }
+  })
+  yield* shrinkLists(store, filled)
+  const replaced = updates.flatMap(({ group }) => group.rows.splice(0))
+  yield* deleteLists(store, replaced)
   for (const { group, summary } of updates) group.summary = summary
 })

@@ -164,11 +164,9 @@ const moveToGarbage = Effect.fnUntraced(function* <E>(
   const garbage = new Map<number, SegmentList>()
   const yieldAfter = makeYielder(gcLimits.gcSliceItems)
   for (const [periodMs, ofPeriod] of Map.groupBy(splits, ({ list }) => list.periodMs)) {
-    garbage.set(
-      periodMs,
-      encodeSegmentList({ shard, bucketSet, periodMs, throughSeq: foundAtMs }, distinctDead(ofPeriod))
-    )
-    yield* yieldAfter(garbage.get(periodMs)!.segmentCount)
+    const list = encodeSegmentList({ shard, bucketSet, periodMs, throughSeq: foundAtMs }, distinctDead(ofPeriod))
+    garbage.set(periodMs, list)
+    yield* yieldAfter(list.segmentCount)
   }
   if (onFound !== undefined) yield* onFound([...garbage.values()])
   yield* writeLists(store, [...garbage.values()])
@@ -179,11 +177,11 @@ const moveToGarbage = Effect.fnUntraced(function* <E>(
   }
   const range = { shard, bucketSet, fromMs: splits[0]!.list.periodMs, beforeMs: splits.at(-1)!.list.periodMs + 1 }
   yield* forEachListPage(store, range, (lists) => Effect.sync(() => lists.forEach(compare)))
-  yield* shrinkSplits(
-    store,
-    splits.filter(({ list }) => stored.has(list.periodMs))
+  const { moved = [], unmoved = [] } = Object.groupBy(splits, ({ list }) =>
+    stored.has(list.periodMs) ? "moved" : "unmoved"
   )
-  return splits.filter(({ list }) => !stored.has(list.periodMs))
+  yield* shrinkSplits(store, moved)
+  return unmoved
 })
 
 /** A pack can be in the lists of two windows. */

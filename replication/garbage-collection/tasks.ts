@@ -72,29 +72,23 @@ export const tasksFor = (
   return tasks
 }
 
-export const writeTasks = (
-  { store, shard }: TaskQueue,
-  tasks: ReadonlyArray<Task>
-): Effect.Effect<void, MetadataError> =>
-  writeLists(
-    store,
-    tasks.map((task) => rowOf(shard, task))
-  )
+export const writeTasks = (queue: TaskQueue, tasks: ReadonlyArray<Task>): Effect.Effect<void, MetadataError> =>
+  writeLists(queue.store, rowsOf(queue, tasks))
 
 /** Writes the `added` tasks, and then deletes those `done` tasks that are not among them. */
 export const replaceTasks = Effect.fnUntraced(function* (
-  { store, shard }: TaskQueue,
+  queue: TaskQueue,
   done: ReadonlyArray<Task>,
   added: ReadonlyArray<Task>
 ): Effect.fn.Return<void, MetadataError> {
-  const rows = added.map((task) => rowOf(shard, task))
+  const rows = rowsOf(queue, added)
   const keys = new Set(rows.map(({ throughSeq }) => throughSeq))
-  yield* writeLists(store, rows)
-  yield* deleteLists(
-    store,
-    done.map((task) => rowOf(shard, task)).filter(({ throughSeq }) => !keys.has(throughSeq))
-  )
+  yield* writeLists(queue.store, rows)
+  const replaced = rowsOf(queue, done).filter(({ throughSeq }) => !keys.has(throughSeq))
+  yield* deleteLists(queue.store, replaced)
 })
+
+const rowsOf = ({ shard }: TaskQueue, tasks: ReadonlyArray<Task>) => tasks.map((task) => rowOf(shard, task))
 
 /** Reads the first `gcLimits.gcTasksMax` tasks. Rows that are damaged or have a newer format are skipped. */
 export const readTasks = Effect.fnUntraced(function* ({ store, shard }: TaskQueue) {

@@ -39,3 +39,7 @@ export const within = <A>(
   }
   return Effect.timeoutOrElse(call, { duration: timeoutMs, orElse })
 }
+
+/** A check that takes too long confirms nothing. */
+export const confirmedWithin = (timeoutMs: number, check: Effect.Effect<boolean>): Effect.Effect<boolean> =>
+  Effect.timeoutOrElse(check, { duration: timeoutMs, orElse: () => Effect.succeed(false) })

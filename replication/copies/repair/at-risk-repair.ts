@@ -27,13 +27,7 @@ import { Metrics } from "#core/telemetry/metrics.ts"
 import { failureDomainOf, type TopologyBucketSet } from "#regions/topology/topology.ts"
 import { distanceOf } from "#replication/quorum/bucket-distance.ts"
 import { QuorumStatus } from "#replication/quorum/quorum.ts"
-import {
-  acceptsCopies,
-  type CopyEngine,
-  type CopyEngineOptions,
-  makeCopyEngine,
-  recordMissing
-} from "../copy-engine.ts"
+import { acceptsCopies, type CopyEngineOptions, makeCopyEngine, recordMissing } from "../copy-engine.ts"
 import { repairLimits } from "../limits.ts"
 import { nearestAgents } from "../owners.ts"
 import { Pauses } from "../pauses.ts"
@@ -41,51 +35,45 @@ import { type CopyTask, type DueCopy, reconcile, rowOf } from "../reconcile.ts"
 
 type Log = Pick<CommitLog["Service"], "state" | "submit" | "nowMs">
 
-interface Repairer {
-  readonly log: Log
-  readonly engine: CopyEngine
-  readonly peers: PeerDirectory["Service"]
-  readonly metrics: Metrics["Service"]
-  /** The buckets, nearest first. */
-  readonly targets: ReadonlyArray<CopyTask<Risk>>
-  /** The backoff of the segments that have missed their quorum, even if some of their copies succeeded. */
-  readonly pauses: Pauses
-  /** The monotonic time at which this agent first saw each segment that is at risk. */
-  seenAtMs: ReadonlyMap<Uuid, number>
-  repaired: number
-}
-
 /** A segment at risk, and the members of its set that are known to have it. */
 interface Risk extends DueCopy {
   readonly set: TopologyBucketSet
   readonly holders: Array<Bucket>
 }
 
-/** Starts the task, which runs until the scope closes. */
-export const startAtRiskRepair = Effect.fnUntraced(function* (
-  log: Log,
-  options: Omit<CopyEngineOptions, "store" | "quorum">
-): Effect.fn.Return<void, never, MetadataStore | QuorumStatus | PeerDirectory | Metrics | Scope.Scope> {
+const openRepairer = Effect.fnUntraced(function* (log: Log, options: Omit<CopyEngineOptions, "store" | "quorum">) {
   const services = { store: yield* MetadataStore, quorum: yield* QuorumStatus }
   const backoff = { firstMs: repairLimits.atRiskCheckMs, maxMs: repairLimits.atRiskPauseMaxMs }
   const engine = yield* makeCopyEngine({ ...options, ...services, pauseMaxMs: backoff.maxMs })
   const nearestFirst = engine.buckets.toSorted((left, right) => distanceOf(engine, left) - distanceOf(engine, right))
-  const repairer: Repairer = {
+  return {
     log,
     engine,
     peers: yield* PeerDirectory,
     metrics: yield* Metrics,
-    targets: nearestFirst.map((target) => ({
+    targets: nearestFirst.map((target): CopyTask<Risk> => ({
       engine,
       target,
       concurrency: limits.repairsPerBucket,
       // The writer may have confirmed the segment meanwhile.
       isPostponed: ({ segmentId }) => !log.state.atRisk.has(segmentId) || !acceptsCopies(engine, target)
     })),
+    /** The backoff of the segments that have missed their quorum, even if some of their copies succeeded. */
     pauses: new Pauses(backoff, 2 * logLimits.segmentsAtRiskMax),
-    seenAtMs: new Map(),
+    /** The monotonic time at which this agent first saw each segment that is at risk. */
+    seenAtMs: new Map<Uuid, number>(),
     repaired: 0
   }
+})
+
+type Repairer = Effect.Success<ReturnType<typeof openRepairer>>
+
+/** Starts the task, which runs until the scope closes. */
+export const startAtRiskRepair = Effect.fnUntraced(function* (
+  log: Log,
+  options: Omit<CopyEngineOptions, "store" | "quorum">
+): Effect.fn.Return<void, never, MetadataStore | QuorumStatus | PeerDirectory | Metrics | Scope.Scope> {
+  const repairer = yield* openRepairer(log, options)
   yield* observeRisks(repairer)
   yield* startBackgroundTask({
     work: repairOverdue(repairer),

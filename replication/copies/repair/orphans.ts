@@ -7,10 +7,14 @@ import { type CommitLog, type CommitLogError } from "#core/log/commit-log.ts"
 import { isPackId } from "#core/log/features/inline/format.ts"
 import { isOutputId } from "#core/log/features/rewrites/format.ts"
 import { type LogState } from "#core/log/state/log-state.ts"
-import { type MetadataError } from "#core/ports/metadata-store.ts"
 import { type SegmentAddress } from "#core/segment/segment-key.ts"
-import { type SummaryParts } from "#replication/garbage-collection/summaries.ts"
-import { previewSweep } from "#replication/garbage-collection/unswept.ts"
+import { readGroups, type SummaryParts } from "#replication/garbage-collection/summaries.ts"
+import { periodOf } from "#core/log/format/segment-list.ts"
+import { decodeList, listReader } from "#replication/garbage-collection/garbage-lists.ts"
+import { markRanges } from "#replication/garbage-collection/mark.ts"
+import { type WalkError } from "#replication/garbage-collection/page-walk.ts"
+import { tasksFor, writeTasks } from "#replication/garbage-collection/tasks.ts"
+import { rangeOfPeriod } from "#replication/garbage-collection/time-range.ts"
 import { areListsComplete, lookUpSegment, type ScrubSource } from "../expected.ts"
 import { repairLimits } from "../limits.ts"
 import { type Absence } from "../reconcile.ts"
@@ -39,22 +43,11 @@ export const judgeAbsence = (
  * means that the segment cannot be committed in the future. That is also true of a segment that was committed and then
  * garbage collected.
  */
-const isProvenOrphan = Effect.fnUntraced(function* (
-  source: ScrubSource,
-  address: SegmentAddress,
-  isSettled: boolean
-): Effect.fn.Return<boolean, MetadataError | CommitLogError> {
+const isProvenOrphan = Effect.fnUntraced(function* (source: ScrubSource, address: SegmentAddress, isSettled: boolean) {
   const segment = yield* lookUpSegment(source, address)
   if (segment !== undefined) return segment === "orphan"
   return isSettled && (yield* areListsComplete(source.store, source.shard))
 })
-
-/** Returns false if `previewSweep` fails or is slow, so that it cannot hide the loss of a segment. */
-export const checkUnswept = (parts: SummaryParts, address: SegmentAddress): Effect.Effect<boolean> =>
-  previewSweep(parts, address).pipe(
-    Effect.timeout(repairLimits.repairIndexSearchMs),
-    Effect.orElseSucceed(() => false)
-  )
 
 /** Packs and the outputs of rewrites are excluded, because the log can depend on them before they are settled. */
 const isUncommitted = (state: LogState, address: SegmentAddress): boolean =>
@@ -79,11 +72,7 @@ export const isSettled = (state: LogState, { segmentId, createdAtMs }: SegmentAd
  * because segments that no bucket has are rare.
  */
 const isOrphanInMemory = (state: LogState, { segmentId, createdAtMs }: SegmentAddress): boolean => {
-  const facts = {
-    createdAtMs,
-    forgottenMs: state.segments.forgottenMs,
-    isRemembered: state.segments.has(segmentId)
-  }
+  const facts = { createdAtMs, forgottenMs: state.segments.forgottenMs, isRemembered: state.segments.has(segmentId) }
   if (!isOrphan({ ...facts, isReferred: false, isAllResident: true })) return false
   const partitions = state.storedTopics().flatMap((topic) => topic.partitions)
   const isAllResident = partitions.every(({ residentOffset, logStartOffset }) => residentOffset <= logStartOffset)
@@ -118,3 +107,47 @@ interface SegmentFacts {
  */
 export const isOrphan = (facts: SegmentFacts): boolean =>
   facts.createdAtMs <= facts.forgottenMs && !facts.isRemembered && !facts.isReferred && facts.isAllResident
+
+/**
+ * Recognizes a segment that is in a segment list although no reader can reach it. A very late write of a former
+ * sequencer can list such a segment again after it was deleted, and repair must not report it as lost. Returns false if
+ * `previewSweep` fails or is slow, so that it cannot hide the loss of a segment.
+ */
+export const checkUnswept = (parts: SummaryParts, address: SegmentAddress): Effect.Effect<boolean> =>
+  Effect.orElseSucceed(Effect.timeout(previewSweep(parts, address), repairLimits.repairIndexSearchMs), () => false)
+
+/**
+ * Schedules a sweep of a listed segment's period, and returns true if that sweep will find the segment to be garbage.
+ * The call reads all summaries, and the period's index pages. It writes the task first, in case those reads fail.
+ */
+const previewSweep = Effect.fnUntraced(function* (
+  parts: SummaryParts,
+  address: SegmentAddress
+): Effect.fn.Return<boolean, WalkError | CommitLogError> {
+  const { store, log } = parts
+  const listed = yield* findListed(parts, address)
+  if (listed === undefined) return false
+  yield* writeTasks(parts, tasksFor(log.state, [listed.range], { kind: "changed", atMs: Math.ceil(log.databaseMs()) }))
+  yield* log.ownBarrier
+  const summaries = (yield* readGroups(parts)).map(({ summary }) => summary)
+  if (!summaries.every((summary) => summary !== undefined)) return false
+  yield* log.ownBarrier
+  const marker = markRanges({ store, state: log.state }, summaries)
+  if (listed.throughSeq > marker.indexedSeq || address.createdAtMs >= marker.pendingFromMs) return false
+  const unreferenced = new Map([[address.segmentId, listed.segment]])
+  yield* marker.removeLive(unreferenced)
+  yield* log.ownBarrier
+  return unreferenced.size > 0
+})
+
+const findListed = Effect.fnUntraced(function* ({ store, shard }: SummaryParts, address: SegmentAddress) {
+  const range = rangeOfPeriod(periodOf(address.createdAtMs))
+  const next = listReader(store, { shard, bucketSet: address.bucketSet, ...range })
+  for (let lists = yield* next; lists.length > 0; lists = yield* next) {
+    for (const list of lists) {
+      const segment = (yield* decodeList(list)).find(({ segmentId }) => segmentId === address.segmentId)
+      if (segment !== undefined) return { segment, range, throughSeq: list.throughSeq }
+    }
+  }
+  return undefined
+})

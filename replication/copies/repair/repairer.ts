@@ -32,6 +32,7 @@ import {
   type CopyEngine,
   type CopyPlace,
   type CopyResult,
+  failed,
   logOnce,
   makeCopyEngine
 } from "../copy-engine.ts"
@@ -39,7 +40,7 @@ import { replaceCopy } from "../copy-replacement.ts"
 import { lookUpSegment, type ScrubSource } from "../expected.ts"
 import { repairLimits } from "../limits.ts"
 import { repairersOf, shareOf } from "../owners.ts"
-import { Pauses } from "../pauses.ts"
+import { makeRowPauses } from "../pauses.ts"
 import { type Absence, type CopyTask, type DueCopy, type Outcome, reconcile } from "../reconcile.ts"
 import { MoveStatus } from "../tiering/tiering.ts"
 import { startAtRiskRepair } from "./at-risk-repair.ts"
@@ -64,25 +65,25 @@ export interface RepairOptions extends CopyPlace, CopyBudget {
 }
 
 /** The copies that an agent has to repair in one bucket, as of its last complete scan. */
-interface RepairBacklog {
-  readonly bucket: string
-  readonly rows: number
+const backlogOf = ({ target, backlog: { rows, oldestMs }, lost }: Worker) => ({
+  bucket: target.name,
+  rows,
   /** The number of rows that can be repaired. Rows of segments that no bucket has are not counted. */
-  readonly waiting: number
+  waiting: Math.max(0, rows - lost.size),
   /** The committed segments of which no bucket has an intact copy. */
-  readonly lost: ReadonlyArray<SegmentAddress>
+  lost: [...lost.values()].filter((segment) => segment !== "uncommitted"),
   /**
    * The creation time of the oldest segment that lacks a copy. The segment's writer took this time from its log clock.
    */
-  readonly oldestMs: number | undefined
-}
+  oldestMs
+})
 
 export class RepairStatus extends Context.Service<
   RepairStatus,
   {
     /** Live counters by bucket, which callers must not change. */
     readonly counters: Readonly<Record<string, CopyCounters>>
-    readonly backlogs: () => ReadonlyArray<RepairBacklog>
+    readonly backlogs: () => ReadonlyArray<ReturnType<typeof backlogOf>>
   }
 >()("meridian/replication/repair/RepairStatus") {}
 
@@ -117,7 +118,7 @@ export const make = Effect.fnUntraced(function* (
 ): Effect.fn.Return<RepairStatus["Service"], never, MetadataStore | QuorumStatus | PeerDirectory | Scope.Scope> {
   const engine = yield* makeCopyEngine({ ...options, store: yield* MetadataStore, quorum: yield* QuorumStatus })
   const repairer: Repairer = { ...options, engine, peers: yield* PeerDirectory }
-  const workers = options.buckets.map((target) => new Worker(target))
+  const workers = options.buckets.map(makeWorker)
   const failure = new PersistentFailure()
   for (const worker of workers) {
     yield* startBackgroundTask({
@@ -127,17 +128,7 @@ export const make = Effect.fnUntraced(function* (
       failure
     })
   }
-  return RepairStatus.of({
-    counters: engine.counters,
-    backlogs: () =>
-      workers.map(({ target, backlog: { rows, oldestMs }, lost }) => ({
-        bucket: target.name,
-        rows,
-        waiting: Math.max(0, rows - lost.size),
-        lost: [...lost.values()].filter((segment) => segment !== "uncommitted"),
-        oldestMs
-      }))
-  })
+  return RepairStatus.of({ counters: engine.counters, backlogs: () => workers.map(backlogOf) })
 })
 
 interface Repairer extends RepairOptions {
@@ -145,22 +136,17 @@ interface Repairer extends RepairOptions {
   readonly peers: PeerDirectory["Service"]
 }
 
-class Worker {
-  readonly target: Bucket
-  readonly backlog = new Backlog()
-  readonly retries = new Pauses(
-    { firstMs: limits.repairRowPauseMs, maxMs: limits.repairRowPauseMaxMs },
-    repairLimits.repairRowsPaused
-  )
+const makeWorker = (target: Bucket) => ({
+  target,
+  backlog: new Backlog(),
+  retries: makeRowPauses(repairLimits.repairRowsPaused),
   /** The segments without an intact copy. The map holds at most `repairLimits.repairRowsPaused` segments. */
-  lost = new Map<Uuid, SegmentAddress | "uncommitted">()
+  lost: new Map<Uuid, SegmentAddress | "uncommitted">(),
   /** The replaced copies that have not been logged yet. */
-  readonly replaced = { count: 0, firstKey: "" }
+  replaced: { count: 0, firstKey: "" }
+})
 
-  constructor(target: Bucket) {
-    this.target = target
-  }
-}
+type Worker = ReturnType<typeof makeWorker>
 
 type RowKey = Pick<MissingCopy, "segmentId" | "bucket">
 
@@ -176,13 +162,10 @@ export const addressOf = ({ segmentId, objectKey }: MissingCopy): SegmentAddress
 }
 
 /** Returns the pause after a scan of all rows that took `scanMs`. */
-export const restAfterScan = (scanMs: number, hasRepaired: boolean): number =>
-  hasRepaired
-    ? repairLimits.repairCheckMs
-    : Math.min(
-        repairLimits.repairCheckMaxMs,
-        Math.max(repairLimits.repairCheckMs, scanMs * repairLimits.repairCheckShare)
-      )
+export const restAfterScan = (scanMs: number, hasRepaired: boolean): number => {
+  const { repairCheckMs, repairCheckMaxMs, repairCheckShare } = repairLimits
+  return hasRepaired ? repairCheckMs : Math.min(repairCheckMaxMs, Math.max(repairCheckMs, scanMs * repairCheckShare))
+}
 
 /** Scans this agent's share of the rows once, and returns whether any was repaired. */
 const scanRows = Effect.fnUntraced(function* (
@@ -288,7 +271,7 @@ const replaceDamaged = (
 ): Effect.Effect<CopyResult> => {
   // These failures are no bucket's fault. They use the role `source`, because the role `target` would pause all copies
   // to the target.
-  const later = (why: string): CopyResult => ({ kind: "failed", role: "source", bucket: target.name, why })
+  const later = (why: string): CopyResult => failed("source", target, why)
   const replaced = Effect.gen(function* () {
     const segment = yield* lookUpSegment(source, address)
     // `explainAbsence` checks again whether the segment is an orphan.

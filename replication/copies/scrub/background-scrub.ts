@@ -39,7 +39,7 @@ import {
 } from "#replication/buckets/incarnation.ts"
 import { isMemberOf, withoutEvacuated } from "#replication/quorum/expected-buckets.ts"
 import { QuorumStatus } from "#replication/quorum/quorum.ts"
-import { type CopyBudget, type CopyEngine, type CopyPlace, makeCopyEngine } from "../copy-engine.ts"
+import { type CopyBudget, type CopyPlace, makeCopyEngine } from "../copy-engine.ts"
 import {
   noteClosedThrough,
   readClosedPastGrace,
@@ -61,8 +61,7 @@ import {
 } from "./restore-guard.ts"
 import { decodeWalk, encodeWalk, nextPartOf, withinBytes } from "./scrub-plan.ts"
 
-export interface BackgroundScrubOptions extends CopyPlace, CopyBudget {
-  readonly shard: number
+export interface BackgroundScrubOptions extends CopyPlace, CopyBudget, Omit<ScrubSource, "store"> {
   readonly getTimeoutMs: number
   /**
    * The time from the start of one full walk (a scrub of all segments) to the start of the next. 0 disables periodic
@@ -72,9 +71,6 @@ export interface BackgroundScrubOptions extends CopyPlace, CopyBudget {
   /** The time in which the full walks verify every copy. 0 disables the verification. */
   readonly verifyIntervalMs: number
   readonly lookMs: number
-  readonly residents: ScrubSource["residents"]
-  /** Returns the log's time. */
-  readonly nowMs: () => number
   readonly isOurs: BucketScrubber["isOurs"]
   readonly incarnationOf: IncarnationOf
   readonly exchangedAtMs: ExchangedAtMs
@@ -139,20 +135,7 @@ export const make = Effect.fnUntraced(function* (
   never,
   MetadataStore | QuorumStatus | PeerDirectory | RepairStatus | Scope.Scope
 > {
-  const store = yield* MetadataStore
-  const quorum = yield* QuorumStatus
-  const scrub: BackgroundScrub = {
-    ...options,
-    store,
-    quorum,
-    engine: yield* makeCopyEngine({ ...options, store, quorum }),
-    peers: yield* PeerDirectory,
-    repair: yield* RepairStatus,
-    log: { guardedSeq: -1, later: undefined },
-    archive: yield* ArchiveWaits,
-    ownEpoch: new OwnEpoch(),
-    knownTimeline: undefined
-  }
+  const scrub = yield* openScrub(options)
   const workers = options.buckets.map((bucket) => new Worker(bucket, options.bucketSets))
   for (const worker of workers) {
     yield* startBackgroundTask({
@@ -178,21 +161,26 @@ export const make = Effect.fnUntraced(function* (
   })
 })
 
-interface BackgroundScrub extends BackgroundScrubOptions, ScrubSource {
-  readonly quorum: QuorumStatus["Service"]
-  readonly engine: CopyEngine
-  readonly peers: PeerDirectory["Service"]
-  readonly repair: RepairStatus["Service"]
-  /**
-   * `guardedSeq` is the log's sequence number when this agent last wrote restore guards. `later` is the newest guard
-   * that this database does not know (restore-guard.ts).
-   */
-  readonly log: { guardedSeq: number; later: RestoreGuards["later"] }
-  readonly archive: ArchiveWaits
-  readonly ownEpoch: OwnEpoch
-  /** A timeline of the archive, and the time at which an agent first saw it. */
-  knownTimeline: { readonly number: number; readonly sinceMs: number } | undefined
-}
+const openScrub = Effect.fnUntraced(function* (options: BackgroundScrubOptions) {
+  const parts = { ...options, store: yield* MetadataStore, quorum: yield* QuorumStatus }
+  return {
+    ...parts,
+    engine: yield* makeCopyEngine(parts),
+    peers: yield* PeerDirectory,
+    repair: yield* RepairStatus,
+    /**
+     * `guardedSeq` is the log's sequence number when this agent last wrote restore guards. `later` is the newest guard
+     * that this database does not know (restore-guard.ts).
+     */
+    log: { guardedSeq: -1, later: undefined as RestoreGuards["later"] },
+    archive: yield* ArchiveWaits,
+    ownEpoch: new OwnEpoch(),
+    /** A timeline of the archive, and the time at which an agent first saw it. */
+    knownTimeline: undefined as { readonly number: number; readonly sinceMs: number } | undefined
+  }
+})
+
+type BackgroundScrub = Effect.Success<ReturnType<typeof openScrub>>
 
 class Worker {
   readonly bucket: Bucket
@@ -345,31 +333,26 @@ export const WALK_REQUESTED = "scrub/asked"
 /** A bucket set within one bucket, and the keys under which its progress is stored. */
 interface SetInBucket {
   readonly set: TopologyBucketSet
-  readonly names: {
-    /** The time up to which closed periods have been checked. */
-    readonly new: string
-    /** The cursor of the current full walk, and its start time. */
-    readonly walk: string
-    readonly begun: string
-    /** The start time of the last completed walk. */
-    readonly whole: string
-    /** The number of walks that have verified their part, and the start time of the last of them. */
-    readonly parts: string
-    readonly verified: string
-  }
+  readonly names: ProgressNames
 }
+
+type ProgressNames = Readonly<Record<"new" | "walk" | "begun" | "whole" | "parts" | "verified", string>>
 
 export const namesOf = (
   { name }: Pick<Bucket, "name">,
   incarnation: Incarnation,
   set: Pick<TopologyBucketSet, "name">
-): SetInBucket["names"] => {
+): ProgressNames => {
   const place = `${incarnationName(name, incarnation)}/${set.name}`
   return {
+    /** The time up to which closed periods have been checked. */
     new: `scrub/new/${place}`,
+    /** The cursor of the current full walk, and its start time. */
     walk: `scrub/walk/${place}`,
     begun: `scrub/begun/${place}`,
+    /** The start time of the last completed walk. */
     whole: `scrub/whole/${place}`,
+    /** The number of walks that have verified their part, and the start time of the last of them. */
     parts: `scrub/parts/${place}`,
     verified: `scrub/verified/${place}`
   }
@@ -383,24 +366,18 @@ const mayLackCopies = ({ exchangedAtMs }: BackgroundScrub, { bucket, filling }: 
   filling.isFilling || exchangedAtMs(bucket.name) > filling.exchangedAtMs
 
 const checkFilling = Effect.fnUntraced(function* (scrub: BackgroundScrub, worker: Worker, incarnation: Incarnation) {
-  const exchangedAtMs = yield* scrub.store.progress(exchangedName(worker.bucket.name))
-  const isFilling = exchangedAtMs > 0 && (yield* isFillingSince(scrub, worker, incarnation, exchangedAtMs))
-  worker.filling = { isFilling, exchangedAtMs }
-})
-
-const isFillingSince = Effect.fnUntraced(function* (
-  { store, repair }: BackgroundScrub,
-  { bucket, sets, filling }: Worker,
-  incarnation: Incarnation,
-  exchangedAtMs: number
-): Effect.fn.Return<boolean, MetadataError> {
-  for (const set of sets) {
-    const names = namesOf(bucket, incarnation, set)
-    if ((yield* store.progress(names.new)) < incarnation.emptySinceMs) return true
-    if ((yield* store.progress(names.whole)) < exchangedAtMs) return true
-  }
-  // Only the agent that repairs the bucket knows how many copies remain to be repaired.
-  return filling.isFilling && copiesWaiting(repair, bucket) > 0
+  const { store, repair } = scrub
+  const exchangedAtMs = yield* store.progress(exchangedName(worker.bucket.name))
+  const { bucket, sets, filling } = worker
+  const findGap = Effect.gen(function* () {
+    for (const names of sets.map((set) => namesOf(bucket, incarnation, set))) {
+      if ((yield* store.progress(names.new)) < incarnation.emptySinceMs) return true
+      if ((yield* store.progress(names.whole)) < exchangedAtMs) return true
+    }
+    // Only the agent that repairs the bucket knows how many copies remain to be repaired.
+    return filling.isFilling && copiesWaiting(repair, bucket) > 0
+  })
+  worker.filling = { isFilling: exchangedAtMs > 0 && (yield* findGap), exchangedAtMs }
 })
 
 const isMine = (scrub: BackgroundScrub, bucket: Bucket): boolean => {

@@ -23,7 +23,7 @@ import { type SegmentAddress, segmentKey } from "#core/segment/segment-key.ts"
 import { type TopologyBucketSet } from "#regions/topology/topology.ts"
 import { allBucketsOf } from "#replication/quorum/expected-buckets.ts"
 import { isInRange, readSkippedRanges } from "#replication/recovery/skipped-ranges.ts"
-import { type CopyEngine, type CopyResult, forgetMissing, recordMissing } from "../copy-engine.ts"
+import { type CopyEngine, type CopyResult, forgetMissing, hasCopy, recordMissing } from "../copy-engine.ts"
 import { replaceCopy, verifyCopy } from "../copy-replacement.ts"
 import { type Expectations, type ExpectedSegment, shouldHave } from "../expected.ts"
 import { scrubLimits } from "../limits.ts"
@@ -138,11 +138,8 @@ const settlePage = Effect.fnUntraced(function* (
     else if (finding.kind === "undecided") counters.undecided++
     else if (finding.kind === "wrong-size") {
       const { segment, objectBytes } = finding
-      damaged.push({
-        ...segment,
-        isDamaged: true,
-        why: `it has ${objectBytes} bytes instead of ${segment.segmentBytes}`
-      })
+      const why = `it has ${objectBytes} bytes instead of ${segment.segmentBytes}`
+      damaged.push({ ...segment, isDamaged: true, why })
     } else if (finding.kind === "foreign") {
       counters.foreign++
       yield* scrubber.report({ kind: "foreign", bucket: bucket.name, key: finding.head.key, outcome: undefined })
@@ -178,20 +175,12 @@ const readDeep = Effect.fnUntraced(function* (
         isUp ? Effect.succeed(`it cannot be read: ${error.message}`) : Effect.fail(error)
       )
     )
-  const faults = yield* Effect.forEach(
-    segments,
-    (segment) =>
-      withReserved(
-        engine.memory,
-        segment.segmentBytes,
-        Effect.andThen(paced(deepRate, segment.segmentBytes), inspect(segment))
-      ),
-    { concurrency: limits.repairsPerBucket }
-  )
-  return segments.flatMap((segment, index) => {
-    const why = faults[index]
+  const findDefect = Effect.fnUntraced(function* (segment: ExpectedSegment) {
+    const read = Effect.andThen(paced(deepRate, segment.segmentBytes), inspect(segment))
+    const why = yield* withReserved(engine.memory, segment.segmentBytes, read)
     return why === undefined ? [] : [{ ...segment, isDamaged: true, why }]
   })
+  return (yield* Effect.forEach(segments, findDefect, { concurrency: limits.repairsPerBucket })).flat()
 })
 
 const findDamage = Effect.fnUntraced(function* (
@@ -248,7 +237,7 @@ const repairDefects = Effect.fnUntraced(function* (
   const isForeign = isForeignSet(set.name, engine.region)
   const isTried = !isForeign && (repairs === "now" || (repairs === "recorded" && kind === "damaged"))
   const report = ({ objectKey: key, why }: Defect, { result }: Partial<Outcome> = {}): Effect.Effect<void> => {
-    if (result?.kind === "copied" || result?.kind === "found") counters.repaired++
+    if (hasCopy(result)) counters.repaired++
     if (result?.kind === "copied") counters.repairedBytes += result.bytes
     return scrubber.report({ kind, bucket: target.name, key, outcome: result, why })
   }

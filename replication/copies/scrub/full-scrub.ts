@@ -25,6 +25,7 @@ import { type Expectations, readExpectations, type ScrubSource, shouldHave } fro
 import { afterSetOf, listPage, withRetries } from "../present.ts"
 import { type BucketScrubber, scrubBucket, ScrubCounters, type ScrubFinding } from "./bucket-scrub.ts"
 import { laterLogText, readRestoreGuards, RESTORE_GUARD_PREFIX } from "./restore-guard.ts"
+import { hasCopy } from "../copy-engine.ts"
 
 export interface FullScrub extends Omit<BucketScrubber, "shard" | "set" | "counters" | "listRate"> {
   readonly source: ScrubSource
@@ -60,12 +61,7 @@ export interface BucketReport {
 }
 
 /** Objects of a bucket that belong to no set of the topology. */
-interface ForeignReport {
-  readonly bucket: string
-  readonly objects: number
-  readonly first: string | undefined
-  readonly failure: string | undefined
-}
+type ForeignReport = Effect.Success<ReturnType<typeof findForeign>>
 
 export const scrubAll = Effect.fnUntraced(function* (
   scrub: FullScrub
@@ -73,20 +69,12 @@ export const scrubAll = Effect.fnUntraced(function* (
   let isListed = true
   const sets: Array<SetReport> = []
   for (const set of scrub.sets) {
-    const report: SetReport = {
-      set,
-      segments: 0,
-      whole: 0,
-      buckets: allBucketsOf(set).map((bucket) => ({ bucket, counters: new ScrubCounters(), failure: undefined }))
-    }
+    const buckets = allBucketsOf(set).map((bucket) => ({ bucket, counters: new ScrubCounters(), failure: undefined }))
+    const report: SetReport = { set, segments: 0, whole: 0, buckets }
     sets.push(report)
-    let fromMs: number | undefined = 0
-    while (fromMs !== undefined) {
-      const expectations: Expectations = yield* readExpectations(scrub.source, {
-        bucketSet: set.name,
-        fromMs,
-        beforeMs: undefined
-      })
+    for (let fromMs: number | undefined = 0; fromMs !== undefined;) {
+      const range: Expectations["timeRange"] = { bucketSet: set.name, fromMs, beforeMs: undefined }
+      const expectations: Expectations = yield* readExpectations(scrub.source, range)
       isListed &&= expectations.isListed
       yield* scrubTimeRange(scrub, report, expectations)
       fromMs = expectations.timeRange.beforeMs
@@ -146,11 +134,10 @@ const scrubOne = Effect.fnUntraced(function* (
 const NONE: ReadonlySet<Uuid> = new Set()
 
 /** Finds the objects that belong to no set of the topology and are not Meridian's own. */
-const findForeign = Effect.fnUntraced(function* (scrub: FullScrub, bucket: Bucket): Effect.fn.Return<ForeignReport> {
+const findForeign = Effect.fnUntraced(function* (scrub: FullScrub, bucket: Bucket) {
   const { name } = bucket
-  const sets = [...scrub.engine.bucketSets.values()].flatMap((set) =>
-    allBucketsOf(set).includes(name) ? set.name : []
-  )
+  const ofBucket = [...scrub.engine.bucketSets.values()].filter((set) => allBucketsOf(set).includes(name))
+  const sets = ofBucket.map((set) => set.name)
   let objects = 0
   let first: string | undefined
   let after: string | undefined
@@ -168,10 +155,8 @@ const findForeign = Effect.fnUntraced(function* (scrub: FullScrub, bucket: Bucke
       first ??= key
       yield* scrub.report({ kind: "foreign", bucket: name, key, outcome: undefined })
     }
-    if (jump === undefined && heads.length < portLimits.listKeysMax) {
-      return { bucket: name, objects, first, failure: undefined }
-    }
-    after = jump ?? heads.at(-1)!.key
+    after = jump ?? heads[portLimits.listKeysMax - 1]?.key
+    if (after === undefined) return { bucket: name, objects, first, failure: undefined }
   }
 })
 
@@ -211,8 +196,7 @@ export const findOrphanDeletionRisk = (
 export const UNFINISHED_SALVAGE = "the database has lost rows: first complete `meridian metadata rebuild` or `recover`"
 
 /** Returns whether the finding still needs attention. Orphans never do. */
-export const isUnresolved = ({ kind, outcome }: ScrubFinding): boolean =>
-  kind !== "orphan" && outcome?.kind !== "copied" && outcome?.kind !== "found"
+export const isUnresolved = ({ kind, outcome }: ScrubFinding): boolean => kind !== "orphan" && !hasCopy(outcome)
 
 /** Returns why a bucket was not scrubbed completely, or undefined if it was. */
 export const skipReasonOf = (

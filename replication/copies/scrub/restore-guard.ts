@@ -22,12 +22,11 @@
  */
 import { Array as Arr, Effect, Result } from "effect"
 import { type Uuid } from "#core/model/uuid.ts"
-import { portLimits } from "#core/ports/limits.ts"
 import { type MetadataError, type MetadataStore } from "#core/ports/metadata-store.ts"
 import { type Bucket, type ObjectStoreError } from "#core/ports/object-store.ts"
 import { within } from "#replication/quorum/timeouts.ts"
 import { copyLimits, scrubLimits } from "../limits.ts"
-import { deleteKeys, listPage } from "../present.ts"
+import { deleteKeys, listAllKeys, listPage } from "../present.ts"
 
 export const RESTORE_GUARD_PREFIX = "meridian-witness/"
 const PATTERN = /^meridian-witness\/([0-9a-f]{32})-(\d{15})$/
@@ -97,16 +96,7 @@ export const adoptRestoreGuards = Effect.fnUntraced(function* (
 
 const noteName = (session: Uuid): string => `witness/${session}`
 
-const listGuardKeys = Effect.fnUntraced(function* (
-  bucket: Bucket
-): Effect.fn.Return<ReadonlyArray<string>, ObjectStoreError> {
-  const keys: Array<string> = []
-  while (true) {
-    const heads = yield* listPage(bucket, RESTORE_GUARD_PREFIX, keys.at(-1))
-    for (const { key } of heads) keys.push(key)
-    if (heads.length < portLimits.listKeysMax) return keys
-  }
-})
+const listGuardKeys = (bucket: Bucket) => listAllKeys((after) => listPage(bucket, RESTORE_GUARD_PREFIX, after))
 
 export interface GuardWriter {
   /** The id starts out as the agent's session. */

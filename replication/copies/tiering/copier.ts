@@ -27,7 +27,7 @@ import { type SegmentAddress } from "#core/segment/segment-key.ts"
 import { withReserved } from "#core/runtime/limiting.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
 import { incarnationName } from "#replication/buckets/incarnation.ts"
-import { type CopyEngine, type CopyResult, logOnce, recordMissing } from "../copy-engine.ts"
+import { type CopyEngine, damaged, failed, FOUND, isTargetFailure, logOnce, recordMissing } from "../copy-engine.ts"
 import { verifyCopy } from "../copy-replacement.ts"
 import {
   areListsComplete,
@@ -37,24 +37,12 @@ import {
   type TimeRange
 } from "../expected.ts"
 import { tieringLimits } from "../limits.ts"
-import { Pauses } from "../pauses.ts"
-import {
-  type CopyTask,
-  isDamagedIn,
-  isTargetFailure,
-  type Outcome,
-  reconcile,
-  rowOf,
-  walkPeriods
-} from "../reconcile.ts"
+import { makeRowPauses, type Pauses } from "../pauses.ts"
+import { type CopyTask, isDamagedIn, type Outcome, reconcile, rowOf, walkPeriods } from "../reconcile.ts"
 import { findReferenced, type Tiering } from "./tiering-parts.ts"
 import { emptiedName, movedName, type MovingSet } from "./tiering-plan.ts"
 
-const makeRetries = (): Pauses =>
-  new Pauses(
-    { firstMs: limits.repairRowPauseMs, maxMs: limits.repairRowPauseMaxMs },
-    tieringLimits.moveStuckMax + tieringLimits.movesPerBatch
-  )
+const makeRetries = (): Pauses => makeRowPauses(tieringLimits.moveStuckMax + tieringLimits.movesPerBatch)
 
 export class Copier {
   readonly engine: CopyEngine
@@ -189,16 +177,12 @@ const taskOf = (tiering: Tiering, copier: Copier): CopyTask<ExpectedSegment> => 
  * Reads and validates the whole copy that was already in the target, because the source copies will be deleted once it
  * is accepted.
  */
-const verifyFound = Effect.fnUntraced(function* (
-  { engine, target }: Copier,
-  segment: ExpectedSegment
-): Effect.fn.Return<CopyResult> {
+const verifyFound = Effect.fnUntraced(function* ({ engine, target }: Copier, segment: ExpectedSegment) {
   const copy = yield* withReserved(engine.memory, segment.segmentBytes, verifyCopy(target, segment))
-  const bucket = target.name
-  if (copy.kind === "valid") return { kind: "found" }
-  if (copy.kind === "damaged") return { kind: "damaged", bucket, why: copy.why }
+  if (copy.kind === "valid") return FOUND
+  if (copy.kind === "damaged") return damaged(target, copy.why)
   const why = copy.kind === "absent" ? "the copy disappeared while it was being verified" : copy.error.message
-  return { kind: "failed", role: "target", bucket, why }
+  return failed("target", target, why)
 })
 
 /** Marks the segment as moved or stuck. It stays open if the target accepts no writes. */
@@ -221,11 +205,8 @@ const noteOutcome = Effect.fnUntraced(function* (
   if (result.kind === "no-copy" && createdAtMs < (yield* readEmptiedBefore(tiering, copier, address))) {
     pass()
     const fix = "if a bucket was removed from movesTo, put it back"
-    return yield* logOnce(
-      engine,
-      `lost with ${copier.name}`,
-      logEvent("tiering.target_replaced", { movesTo, key, fix })
-    )
+    const event = logEvent("tiering.target_replaced", { movesTo, key, fix })
+    return yield* logOnce(engine, `lost with ${copier.name}`, event)
   }
   const isDamagedThere = isDamagedIn(target, result)
   if (isDamagedThere) yield* recordMissing(engine.store, [rowOf(movesTo, { address, isDamaged: true })])
@@ -234,11 +215,8 @@ const noteOutcome = Effect.fnUntraced(function* (
   // The first failures are not logged, because they may be temporary: a read returned wrong bytes, or this agent was
   // frozen while tiering deleted the segment from the source buckets.
   if (result.kind === "failed" || failures < tieringLimits.moveDamagedLogged) return
-  const event = isDamagedThere
-    ? "tiering.key_conflict"
-    : result.kind === "damaged"
-      ? "tiering.no_intact_copy"
-      : "tiering.segment_lost"
+  const ofSources = result.kind === "damaged" ? "tiering.no_intact_copy" : "tiering.segment_lost"
+  const event = isDamagedThere ? "tiering.key_conflict" : ofSources
   const why = result.kind === "damaged" ? { why: result.why } : {}
   yield* logOnce(engine, key, logEvent(event, { movesTo, key, ...why }))
 })

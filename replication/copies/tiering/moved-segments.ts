@@ -10,10 +10,10 @@ import { Effect } from "effect"
 import { type MetadataError } from "#core/ports/metadata-store.ts"
 import { type Topology, type TopologyBucketSet } from "#regions/topology/topology.ts"
 import { regionCountOf } from "#regions/topology/warnings.ts"
-import { incarnationName } from "#replication/buckets/incarnation.ts"
 import { membersOf } from "#replication/quorum/expected-buckets.ts"
-import { type Tiering } from "./tiering-parts.ts"
-import { emptiedName, movedName, movingSets } from "./tiering-plan.ts"
+import { readFirstPeriodMs } from "#replication/garbage-collection/garbage-lists.ts"
+import { readMovedMs, type Tiering } from "./tiering-parts.ts"
+import { emptiedName, movingSets } from "./tiering-plan.ts"
 
 export interface MovedSegments {
   /**
@@ -28,32 +28,26 @@ export interface MovedSegments {
 }
 
 export const checkMovedSegments = Effect.fnUntraced(function* (
-  { engine: { store }, incarnationOf, shard }: Tiering,
+  tiering: Tiering,
   set: TopologyBucketSet
 ): Effect.fn.Return<MovedSegments, MetadataError> {
   // The progress of the deletions is read before the progress of the targets. Both only grow, so in this order a target
   // that has all moved segments cannot appear to be behind.
-  const emptiedMs = Math.max(
-    0,
-    ...(yield* Effect.forEach(set.buckets, (bucket) => store.progress(emptiedName(set.name, bucket))))
-  )
+  const emptied = yield* Effect.forEach(set.buckets, (bucket) => tiering.store.progress(emptiedName(set.name, bucket)))
+  const emptiedMs = Math.max(0, ...emptied)
   const members = membersOf(set)
   if (emptiedMs === 0) return { completeBuckets: members, problem: undefined }
   const completeBuckets: Array<string> = []
   for (const bucket of members) {
-    const incarnation = incarnationOf(bucket)
-    if (incarnation === undefined) continue
-    const movedMs = yield* store.progress(movedName(set.name, incarnationName(bucket, incarnation)))
-    if (movedMs >= emptiedMs) completeBuckets.push(bucket)
+    if (((yield* readMovedMs(tiering, set.name, bucket)) ?? 0) >= emptiedMs) completeBuckets.push(bucket)
   }
   // A bucket whose identity is unknown may have all moved segments, so no problem is reported here. Other checks report
   // that bucket as unavailable.
-  if (completeBuckets.length > 0 || members.some((bucket) => incarnationOf(bucket) === undefined)) {
+  if (completeBuckets.length > 0 || members.some((bucket) => tiering.incarnationOf(bucket) === undefined)) {
     return { completeBuckets, problem: undefined }
   }
-  const query = { shard, bucketSet: set.name, fromMs: 0, beforeMs: emptiedMs, limit: 1 }
-  const live = yield* store.segmentLists(query)
-  return { completeBuckets, problem: live.length === 0 ? undefined : problemText(set) }
+  const firstMs = yield* readFirstPeriodMs(tiering, [set.name], { beforeMs: emptiedMs })
+  return { completeBuckets, problem: firstMs === Infinity ? undefined : problemText(set) }
 })
 
 const problemText = ({ name }: TopologyBucketSet): string =>

@@ -28,10 +28,9 @@ import { type Bucket, type ObjectHead, type ObjectStoreError } from "#core/ports
 import { type SegmentAddress } from "#core/segment/segment-key.ts"
 import { monotonicMsOf } from "#core/runtime/monotonic.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
-import { incarnationName } from "#replication/buckets/incarnation.ts"
-import { readGarbageIds } from "#replication/garbage-collection/garbage-lists.ts"
+import { readFirstPeriodMs, readGarbageIds } from "#replication/garbage-collection/garbage-lists.ts"
 import { withoutEvacuated } from "#replication/quorum/expected-buckets.ts"
-import { within } from "#replication/quorum/timeouts.ts"
+import { confirmedWithin, within } from "#replication/quorum/timeouts.ts"
 import { isInRange, readSkippedRanges } from "#replication/recovery/skipped-ranges.ts"
 import { logOnce, recordMissing } from "../copy-engine.ts"
 import { readSegments, type ResidentSegment, type TimeRange } from "../expected.ts"
@@ -39,17 +38,8 @@ import { copyLimits, tieringLimits } from "../limits.ts"
 import { compareRange, listPage } from "../present.ts"
 import { deleteCopies, type Deletion, rowOf, walkPeriods } from "../reconcile.ts"
 import { isNewestLog } from "../scrub/restore-guard.ts"
-import { findReferenced, type Tiering } from "./tiering-parts.ts"
-import {
-  emptiedName,
-  HOUR_MS,
-  hoursOf,
-  leavesBefore,
-  movedName,
-  type MovingSet,
-  type OldKeys,
-  oldKeysOf
-} from "./tiering-plan.ts"
+import { findReferenced, readMovedMs, type Tiering } from "./tiering-parts.ts"
+import { emptiedName, HOUR_MS, hoursOf, leavesBefore, type MovingSet, type OldKeys, oldKeysOf } from "./tiering-plan.ts"
 
 export interface SourceCleaner {
   readonly set: MovingSet
@@ -88,16 +78,12 @@ export const cleanSource = Effect.fnUntraced(function* (
 })
 
 /** Returns the lowest recorded progress among the set's targets, or 0 if the identity of one of them is unknown. */
-const readMovedThrough = Effect.fnUntraced(function* (
-  { engine, incarnationOf }: Tiering,
-  set: MovingSet
-): Effect.fn.Return<number, MetadataError> {
+const readMovedThrough = Effect.fnUntraced(function* (tiering: Tiering, set: MovingSet) {
   let movedMs = Infinity
   for (const bucket of set.moves.to) {
-    const incarnation = incarnationOf(bucket)
-    if (incarnation === undefined) return 0
-    const name = movedName(set.name, incarnationName(bucket, incarnation))
-    movedMs = Math.min(movedMs, yield* engine.store.progress(name))
+    const ofTargetMs = yield* readMovedMs(tiering, set.name, bucket)
+    if (ofTargetMs === undefined) return 0
+    movedMs = Math.min(movedMs, ofTargetMs)
   }
   return movedMs
 })
@@ -131,16 +117,14 @@ const remove = (
   verifiedAtMs: number
 ): Effect.Effect<number | undefined, CleanError> => {
   const isExpired = (): boolean => monotonicMsOf(tiering.engine.clock) - verifiedAtMs > tieringLimits.zoneCheckValidMs
-  const deletion: Deletion = {
-    bucket: zone,
-    batchSize: portLimits.deleteKeysMax,
-    confirm: (batch) => Effect.map(filterUndamaged(tiering, set, batch), (some) => (isExpired() ? undefined : some)),
-    isRetried: false,
-    deleted: (count) => {
-      tiering.removed[zone.name] = (tiering.removed[zone.name] ?? 0) + count
-    }
-  }
-  return deleteCopies(deletion, segments)
+  const { removed } = tiering
+  const confirm: Deletion["confirm"] = (batch) =>
+    Effect.map(filterUndamaged(tiering, set, batch), (some) => (isExpired() ? undefined : some))
+  const deleted = (count: number): void => void (removed[zone.name] = (removed[zone.name] ?? 0) + count)
+  return deleteCopies(
+    { bucket: zone, batchSize: portLimits.deleteKeysMax, confirm, isRetried: false, deleted },
+    segments
+  )
 }
 
 /**
@@ -172,14 +156,9 @@ const sweep = Effect.fnUntraced(function* (
  * Returns the creation time at which an agent's first sweep starts. It is `zoneHoursMax` hours before the first segment
  * list, because segments that were never committed may be older than that list.
  */
-const findFirstSweepMs = Effect.fnUntraced(function* (
-  { engine, shard }: Tiering,
-  set: MovingSet,
-  beforeMs: number
-): Effect.fn.Return<number, MetadataError> {
-  const query = { shard, bucketSet: set.name, fromMs: 0, beforeMs, limit: 1 }
-  const [first] = yield* engine.store.segmentLists(query)
-  return (first?.periodMs ?? beforeMs) - tieringLimits.zoneHoursMax * HOUR_MS
+const findFirstSweepMs = Effect.fnUntraced(function* (tiering: Tiering, set: MovingSet, beforeMs: number) {
+  const firstMs = yield* readFirstPeriodMs(tiering, [set.name], { beforeMs })
+  return Math.min(firstMs, beforeMs) - tieringLimits.zoneHoursMax * HOUR_MS
 })
 
 /** Sweeps one hour, and returns whether any object remains that is old enough to be deleted. */
@@ -272,49 +251,39 @@ const verifyLeftovers = Effect.fnUntraced(function* (
   set: MovingSet,
   leftovers: OldKeys["old"]
 ): Effect.fn.Return<ReadonlyArray<SegmentAddress>, CleanError> {
-  const rows = new Map<string, ReadonlyArray<MissingCopy>>()
-  const verify = Effect.fnUntraced(function* ({ address, head }: OldKeys["old"][number]) {
-    const lacking: Array<MissingCopy> = []
+  const { store, shard } = tiering
+  const findLacking = Effect.fnUntraced(function* ({ address, head }: OldKeys["old"][number]) {
+    const rows: Array<MissingCopy> = []
     for (const target of targetsOf(tiering, set)) {
       if (yield* hasObject(target, head)) continue
-      lacking.push(rowOf(target.name, { address }))
+      rows.push(rowOf(target.name, { address }))
     }
-    if (lacking.length > 0) rows.set(head.key, lacking)
+    return { address, rows }
   })
-  yield* Effect.forEach(leftovers, verify, { concurrency: tieringLimits.movesAtOnce, discard: true })
-  const doubtful = leftovers.filter(({ head }) => rows.has(head.key))
-  const referred = yield* findReferenced(
-    tiering,
-    doubtful.map(({ address }) => address)
-  )
+  const checked = yield* Effect.forEach(leftovers, findLacking, { concurrency: tieringLimits.movesAtOnce })
+  const doubtful = checked.filter(({ rows }) => rows.length > 0)
+  const addresses = doubtful.map(({ address }) => address)
+  const referred = yield* findReferenced(tiering, addresses)
   const staying = doubtful.filter(({ address }) => referred.has(address.segmentId))
-  const lost = staying.flatMap(({ head }) => rows.get(head.key) ?? [])
+  const lost = staying.flatMap(({ rows }) => rows)
   yield* record(tiering, lost)
   const isAllKnown = staying.length === doubtful.length || (yield* hasNewestLog(tiering))
   const remaining = new Set(isAllKnown ? staying : doubtful)
-  const gaps = remaining.size === doubtful.length ? [] : yield* readSkippedRanges(tiering.engine.store, tiering.shard)
+  const gaps = remaining.size === doubtful.length ? [] : yield* readSkippedRanges(store, shard)
   for (const leftover of doubtful) if (isInRange(gaps, leftover.address)) remaining.add(leftover)
   // A segment that became garbage before it was copied to the targets stays in the source bucket until
   // `storage.free.delay.ms` has passed.
   for (const leftover of doubtful.filter((each) => !remaining.has(each))) {
     const { segmentId, createdAtMs } = leftover.address
-    const range = {
-      shard: tiering.shard,
-      bucketSet: set.name,
-      fromMs: periodOf(createdAtMs),
-      beforeMs: createdAtMs + 1
-    }
-    if ((yield* readGarbageIds(tiering.engine.store, range)).has(segmentId)) remaining.add(leftover)
+    const range = { shard, bucketSet: set.name, fromMs: periodOf(createdAtMs), beforeMs: createdAtMs + 1 }
+    if ((yield* readGarbageIds(store, range)).has(segmentId)) remaining.add(leftover)
   }
-  return leftovers.flatMap((leftover) => (remaining.has(leftover) ? [] : [leftover.address]))
+  return checked.flatMap((leftover) => (remaining.has(leftover) ? [] : [leftover.address]))
 })
 
 /** A lost bucket must not use up `zoneCheckValidMs`, because the other leftovers would then be verified again and again. */
 const hasNewestLog = (tiering: Tiering): Effect.Effect<boolean> =>
-  Effect.timeoutOrElse(isNewestLog(tiering.engine.store, withoutEvacuated(tiering)), {
-    duration: copyLimits.bucketCallMs,
-    orElse: () => Effect.succeed(false)
-  })
+  confirmedWithin(copyLimits.bucketCallMs, isNewestLog(tiering.store, withoutEvacuated(tiering)))
 
 const hasObject = (target: Bucket, { key, objectBytes }: ObjectHead): Effect.Effect<boolean, ObjectStoreError> =>
   within(target, key, "head", copyLimits.bucketCallMs, target.store.head(key)).pipe(
@@ -322,10 +291,7 @@ const hasObject = (target: Bucket, { key, objectBytes }: ObjectHead): Effect.Eff
     Effect.catch((error) => (error.reason === "NotFound" ? Effect.succeed(false) : Effect.fail(error)))
   )
 
-const record = Effect.fnUntraced(function* (
-  { engine }: Tiering,
-  rows: ReadonlyArray<MissingCopy>
-): Effect.fn.Return<void, MetadataError> {
+const record = Effect.fnUntraced(function* ({ engine }: Tiering, rows: ReadonlyArray<MissingCopy>) {
   yield* recordMissing(engine.store, rows)
   const [first] = rows
   if (first === undefined) return

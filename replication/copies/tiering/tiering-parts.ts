@@ -3,10 +3,10 @@ import { Effect } from "effect"
 import { type Uuid } from "#core/model/uuid.ts"
 import { type MetadataError, type MetadataStore } from "#core/ports/metadata-store.ts"
 import { type SegmentAddress } from "#core/segment/segment-key.ts"
-import { type IncarnationOf } from "#replication/buckets/incarnation.ts"
+import { incarnationName, type IncarnationOf } from "#replication/buckets/incarnation.ts"
 import { type CopyEngine, type CopyPlace } from "../copy-engine.ts"
 import { periodRangeOf, readSegments, type ResidentSegment } from "../expected.ts"
-import { type MovingSet } from "./tiering-plan.ts"
+import { movedName, type MovingSet } from "./tiering-plan.ts"
 
 /** The segments that may be referenced, according to one log state. */
 export interface ReferencedSegments {
@@ -62,3 +62,13 @@ export const findReferenced = Effect.fnUntraced(function* (
   }
   return found
 })
+
+/** Returns the recorded progress of a target, or undefined if its identity is unknown. */
+export const readMovedMs = (
+  { store, incarnationOf }: Tiering,
+  set: string,
+  bucket: string
+): Effect.Effect<number | undefined, MetadataError> => {
+  const incarnation = incarnationOf(bucket)
+  return incarnation ? store.progress(movedName(set, incarnationName(bucket, incarnation))) : Effect.undefined
+}

@@ -37,19 +37,21 @@ import { type MoveOptions, type ReferencedSegments, type Tiering } from "./tieri
 import { type MovingSet, movingSets } from "./tiering-plan.ts"
 
 /** The progress for one set and one of its targets, as far as this agent knows it. */
-export interface MoveProgress {
-  readonly bucketSet: string
-  readonly bucket: string
+export type MoveProgress = Readonly<ReturnType<typeof progressOf>>
+
+const progressOf = (copier: Copier) => ({
+  bucketSet: copier.set.name,
+  bucket: copier.target.name,
   /** The segments created before this time are in the target. It is 0 if no progress is recorded. */
-  readonly movedMs: number
+  movedMs: copier.movedMs,
   /**
    * How far `movedMs` is behind the time up to which segments could have moved. It is 0 if another agent does the
    * copying.
    */
-  readonly lagMs: number
+  lagMs: copier.lagMs,
   /** The number of segments that tiering could not move and has skipped. */
-  readonly stuck: number
-}
+  stuck: copier.stuck.size
+})
 
 export class MoveStatus extends Context.Service<
   MoveStatus,
@@ -81,13 +83,8 @@ export const layer = (
     Effect.gen(function* () {
       const { state, nowMs } = yield* CommitLog
       const isTopologyShared = topologyAgreement(yield* PeerDirectory, yield* PeerLinks, options.topologyDigest)
-      return yield* make({
-        ...options,
-        nowMs,
-        isTopologyShared,
-        isAbandoned: (address) => state.abandoned.has(address),
-        referenced: referencedBy(state)
-      })
+      const isAbandoned = (address: SegmentAddress): boolean => state.abandoned.has(address)
+      return yield* make({ ...options, nowMs, isTopologyShared, isAbandoned, referenced: referencedBy(state) })
     }).pipe(inBackground)
   )
 
@@ -204,16 +201,7 @@ const statusOf = (tiering: Tiering, { copiers, copied, moved }: Tasks): MoveStat
     completeBuckets: (bucketSet) => moved.get(bucketSet)?.completeBuckets ?? [],
     problems: () => [...moved.values()].flatMap(({ problem }) => problem ?? []),
     counters: { copied, removed: tiering.removed },
-    progress: () =>
-      copiers
-        .filter((copier) => isActive(tiering, copier))
-        .map((copier) => ({
-          bucketSet: copier.set.name,
-          bucket: copier.target.name,
-          movedMs: copier.movedMs,
-          lagMs: copier.lagMs,
-          stuck: copier.stuck.size
-        })),
+    progress: () => copiers.filter((copier) => isActive(tiering, copier)).map(progressOf),
     stayIn: (bucket, { bucketSet, createdAtMs }) => {
       const set = tiering.bucketSets.get(bucketSet)
       const targets = copiers.filter((copier) => copier.set.name === bucketSet)

@@ -15,12 +15,12 @@ import { isOwner } from "#core/model/rendezvous.ts"
 import { portLimits } from "#core/ports/limits.ts"
 import { type IndexPage } from "#core/ports/metadata-store.ts"
 import { parseSegmentKey } from "#core/segment/segment-key.ts"
-import { Collector, collectOnce } from "#replication/garbage-collection/round.ts"
-import { garbageSetOf, segmentCountOf } from "#replication/garbage-collection/garbage-lists.ts"
+import { collectOnce, Collector, type RoundParts } from "#replication/garbage-collection/round.ts"
+import { garbageSetOf } from "#replication/garbage-collection/garbage-lists.ts"
 import { gcLimits } from "#replication/garbage-collection/limits.ts"
-import { type RoundParts } from "#replication/garbage-collection/round.ts"
 import { SUMMARIES } from "#replication/garbage-collection/summaries.ts"
 import { TASKS } from "#replication/garbage-collection/tasks.ts"
+import { sumOf } from "#core/model/collections/sum-of.ts"
 import { changeLimits } from "../../support/limits.ts"
 import { Process } from "../../simulation/engine/process.ts"
 import { EPOCH_MS, World } from "../../simulation/engine/world.ts"
@@ -217,7 +217,7 @@ const measureRetention = (cluster: Cluster) => {
 const measurePurge = (cluster: Cluster, agents: number, segments: number) => {
   const { world, state, tables } = cluster
   const before = { statements: cluster.statements, pages: cluster.pagesRead, cpuMs: world.cpuMs, atMs: world.nowMs }
-  const listedCount = () => segmentCountOf(tables.listsOf(BUCKET_SET))
+  const listedCount = () => sumOf(tables.listsOf(BUCKET_SET), ({ segmentCount }) => segmentCount)
   const listedBefore = listedCount()
   state.topics.delete(1)
   state.seq += 1
