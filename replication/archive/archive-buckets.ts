@@ -13,7 +13,7 @@ import { portLimits } from "#core/ports/limits.ts"
 import { type Bucket, definiteError, type ObjectStoreError } from "#core/ports/object-store.ts"
 import { hasQuorum, type TopologyBucketSet } from "#regions/topology/topology.ts"
 import { within } from "../quorum/timeouts.ts"
-import { withRetries } from "#replication/copies/present.ts"
+import { listAllKeys, withRetries } from "#replication/copies/present.ts"
 import { archiveLimits } from "./limits.ts"
 
 /** Too few buckets have responded. */
@@ -54,6 +54,8 @@ interface Options {
 }
 
 type Call<A> = (bucket: Bucket) => Effect.Effect<A, ObjectStoreError>
+
+type Copies = ReadonlyMap<Bucket, Buffer | undefined>
 
 /** Recognizes the bytes that need no second read. */
 type Validator = (bytes: Buffer) => boolean
@@ -136,25 +138,20 @@ export class ArchiveBuckets {
   }
 
   list(prefix: string): Effect.Effect<Listing, ArchiveUnavailable> {
-    const call: Call<ReadonlyArray<string>> = (bucket) => listKeys(bucket, prefix)
-    const gather = () => this.#gatherQuorum(`list ${prefix}`, this.holders(), call, archiveLimits.patienceMs)
-    return Effect.map(Effect.suspend(gather), (results) => listingOf(results, (some) => this.isQuorum(some)))
+    const listings = this.#queryHolders(`list ${prefix}`, (bucket) => listKeys(bucket, prefix))
+    return Effect.map(listings, (results) => listingOf(results, (some) => this.isQuorum(some)))
   }
 
   /** Returns the copy of each bucket that has one, whether or not a quorum responds. */
-  readCopies(key: string, isValid?: Validator): Effect.Effect<ReadonlyMap<Bucket, Buffer | undefined>> {
+  readCopies(key: string, isValid?: Validator): Effect.Effect<Copies> {
     const gather = () =>
       this.#gather(this.holders(), (bucket) => getFrom(bucket, key, isValid), archiveLimits.patienceMs)
     return Effect.map(Effect.suspend(gather), ({ results }) => results)
   }
 
   /** Works like `readCopies`, but fails unless a quorum responds. */
-  readInQuorum(
-    key: string,
-    isValid: Validator
-  ): Effect.Effect<ReadonlyMap<Bucket, Buffer | undefined>, ArchiveUnavailable> {
-    const call: Call<Buffer | undefined> = (bucket) => getFrom(bucket, key, isValid)
-    return Effect.suspend(() => this.#gatherQuorum(`read ${key}`, this.holders(), call, archiveLimits.patienceMs))
+  readInQuorum(key: string, isValid: Validator): Effect.Effect<Copies, ArchiveUnavailable> {
+    return this.#queryHolders(`read ${key}`, (bucket) => getFrom(bucket, key, isValid))
   }
 
   /** `open` returns undefined for a copy that is not valid. So does this function if no copy is. */
@@ -212,6 +209,10 @@ export class ArchiveBuckets {
     return new ArchiveUnavailable({ message: `could not ${action}: ${reasons.join("; ")}` })
   }
 
+  #queryHolders<A>(action: string, call: Call<A>) {
+    return Effect.suspend(() => this.#gatherQuorum(action, this.holders(), call, archiveLimits.patienceMs))
+  }
+
   #gatherQuorum<A>(action: string, buckets: ReadonlyArray<Bucket>, call: Call<A>, patienceMs: number) {
     return Effect.flatMap(this.#gather(buckets, call, patienceMs), ({ results, errors }) =>
       this.isQuorum(results.keys()) ? Effect.succeed(results) : this.#noQuorum(action, results.keys(), errors)
@@ -265,19 +266,11 @@ export const getFrom = Effect.fnUntraced(function* (
   return yield* definiteError("Unavailable", call, "its responses are incomplete, or differ from each other")
 })
 
-export const listKeys = Effect.fnUntraced(function* (
-  bucket: Bucket,
-  prefix: string
-): Effect.fn.Return<ReadonlyArray<string>, ObjectStoreError> {
-  const keys: Array<string> = []
-  for (const limit = portLimits.listKeysMax; ;) {
-    const after = keys.at(-1)
-    const list = withRetries(bucket.store.list({ prefix, limit, ...(after === undefined ? {} : { after }) }))
-    const heads = yield* within(bucket, prefix, "list", archiveLimits.callMs, list)
-    for (const { key } of heads) keys.push(key)
-    if (heads.length < limit) return keys
-  }
-})
+export const listKeys = (bucket: Bucket, prefix: string): Effect.Effect<ReadonlyArray<string>, ObjectStoreError> =>
+  listAllKeys((after) => {
+    const list = withRetries(bucket.store.list({ prefix, limit: portLimits.listKeysMax, ...(after && { after }) }))
+    return within(bucket, prefix, "list", archiveLimits.callMs, list)
+  })
 
 const listingOf = (
   results: ReadonlyMap<Bucket, ReadonlyArray<string>>,

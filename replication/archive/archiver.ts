@@ -96,15 +96,8 @@ const start = Effect.fnUntraced(function* (options: ArchiveOptions) {
   const initial = { failures: new Map(), appliedBytes: 0, flush: undefined, keeper: undefined }
   const archiver: Archiver = { ...access, ...parts, ...initial }
   const isHolder = (): boolean => state.holder?.session === self.session
-  const termName = () =>
-    isHolder() &&
-    String([
-      state.epoch,
-      state.archive.timeline,
-      !state.archive.key,
-      exposesKey(options.custody),
-      wouldExposeAccess(options.custody, state)
-    ])
+  const protection = () => [!state.archive.key, exposesKey(options.custody), wouldExposeAccess(options.custody, state)]
+  const termName = () => isHolder() && String([state.epoch, state.archive.timeline, ...protection()])
   const term = { name: termName(), hasEnded: Latch.makeUnsafe() }
   const unsubscribe = tail.onApplied((applied, row) => {
     progress.noteApplied(applied)
@@ -154,11 +147,8 @@ const checkClaim = Effect.fnUntraced(function* (archiver: Archiver, isHolder: ()
 /** A repeated request may find its change made by another agent. The barrier ensures that this agent knows that entry. */
 const waitsOf = ({ tail, progress }: Archiver): ArchiveWaits => {
   const barrier = Effect.ignore(Effect.timeout(tail.ownBarrier, archiveLimits.changeBarrierMs))
-  return {
-    forChanges: Effect.andThen(barrier, progress.forChanges),
-    forEntries: progress.forEntries,
-    settledSeq: () => progress.settledSeq
-  }
+  const forChanges = Effect.andThen(barrier, progress.forChanges)
+  return { forChanges, forEntries: progress.forEntries, settledSeq: () => progress.settledSeq }
 }
 
 /** Runs the tasks of one term until it is interrupted. */
@@ -204,12 +194,8 @@ const archive = Effect.fnUntraced(function* (archiver: Archiver, timeline: Timel
   })
   pace.note("change")
   yield* repeat(archiver, "turn", Effect.all([pace.nextTurn, untilDone(archiver, "log", flush), announce]), 0)
-  yield* repeat(
-    archiver,
-    "progress",
-    Effect.all([hasAdvanced.await, hasAdvanced.close, untilDone(archiver, "note", note)]),
-    0
-  )
+  const noteEachAdvance = Effect.all([hasAdvanced.await, hasAdvanced.close, untilDone(archiver, "note", note)])
+  yield* repeat(archiver, "progress", noteEachAdvance, 0)
   yield* repeat(archiver, "base", keepBases, archiveLimits.checkMs)
 })
 

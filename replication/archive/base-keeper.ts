@@ -105,10 +105,8 @@ export class BaseKeeper {
     this.#isDamaged = !(yield* this.#writer.adopt(base))
     const [nowMs, ageMs] = [yield* monotonicMs, Math.max(0, databaseMs() - base.writtenAtMs)]
     // Trimming deletes objects, so both clocks must confirm the age.
-    const certainAgeMs = Math.max(
-      0,
-      expiryTimeOf(state, Math.min(databaseMs(), wallMs()), Math.min(ageMs, graceMs)) - base.writtenAtMs
-    )
+    const certainMs = expiryTimeOf(state, Math.min(databaseMs(), wallMs()), Math.min(ageMs, graceMs))
+    const certainAgeMs = Math.max(0, certainMs - base.writtenAtMs)
     this.#kept = [{ base: this.#writer.newest!, sinceMs: nowMs - certainAgeMs }]
     // The log may have been idle for most of that time.
     if (state.seq > base.seq) this.#behindSinceMs = nowMs - Math.min(ageMs, baseIntervalMs)

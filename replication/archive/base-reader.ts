@@ -3,7 +3,7 @@ import { Effect } from "effect"
 import { restoreLogState } from "#core/log/checkpoint/checkpoint.ts"
 import { createLogState, type MutableLogState } from "#core/log/state/log-state.ts"
 import { BoundedMap } from "#core/model/collections/bounded-map.ts"
-import { type IndexPage, type SegmentList } from "#core/ports/metadata-store.ts"
+import { type IndexPage } from "#core/ports/metadata-store.ts"
 import { type PartitionRange } from "#core/log/format/partition.ts"
 import { type ArchiveBuckets, type ArchiveError } from "./archive-buckets.ts"
 import { type Base, directPartsOf } from "./base.ts"
@@ -27,21 +27,16 @@ const cached = <Key, Value>(sizeMax: number, read: (key: Key) => Effect.Effect<V
 export class BaseReader {
   readonly base: Base
   readonly buckets: ArchiveBuckets
-  readonly readIndex: (layer: Layer) => Effect.Effect<LayerIndex, ArchiveError>
-  readonly readSlice: (slice: Slice) => Effect.Effect<ReadonlyArray<SegmentList>, ArchiveError>
-  readonly #readPages: (part: Part) => Effect.Effect<ReadonlyArray<IndexPage>, ArchiveError>
+  readonly readIndex = cached(archiveLimits.layerIndexesCached, (layer: Layer) => readLayerIndex(this.buckets, layer))
+  readonly #readPages = cached(archiveLimits.partsCached, (part: Part) => readRows(this.buckets, PAGES, part))
+  readonly readSlice = cached(2, ({ parts }: Slice) => {
+    const reads = Effect.forEach(parts, (part) => readRows(this.buckets, LISTS, part), AT_ONCE)
+    return Effect.map(reads, (lists) => lists.flat())
+  })
 
   constructor({ buckets, base }: { readonly buckets: ArchiveBuckets; readonly base: Base }) {
     this.base = base
     this.buckets = buckets
-    this.readIndex = cached(archiveLimits.layerIndexesCached, (layer) => readLayerIndex(buckets, layer))
-    this.#readPages = cached(archiveLimits.partsCached, (part) => readRows(buckets, PAGES, part))
-    this.readSlice = cached(2, ({ parts }) =>
-      Effect.map(
-        Effect.forEach(parts, (part) => readRows(buckets, LISTS, part), AT_ONCE),
-        (lists) => lists.flat()
-      )
-    )
   }
 
   readChunks(): Effect.Effect<ReadonlyArray<Uint8Array>, ArchiveError> {

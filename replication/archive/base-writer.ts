@@ -193,11 +193,9 @@ export class BaseWriter {
     return Effect.catchTag(readLayerIndex(this.#parts.buckets, layer), "ArchiveGap", () => Effect.undefined)
   }
 
-  #remember(layer: Layer, { parts }: LayerIndex): Layer {
-    this.#pageParts.set(
-      layer,
-      parts.map(({ part }) => part)
-    )
+  #remember(layer: Layer, index: LayerIndex): Layer {
+    const parts = index.parts.map(({ part }) => part)
+    this.#pageParts.set(layer, parts)
     return layer
   }
 }

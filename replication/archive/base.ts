@@ -11,8 +11,8 @@ import { LAYERS } from "./layers.ts"
 import { type BaseName, parseBaseName, prefixOf } from "./layout.ts"
 import { SLICES } from "./list-slices.ts"
 import { type Part, PARTS, type Table } from "./parts.ts"
-import { decode, encode, seal, unseal } from "./sealing.ts"
-import { type TimelineAccess } from "./timelines.ts"
+import { encode } from "./sealing.ts"
+import { putSealed, readSealed, type TimelineAccess } from "./timelines.ts"
 
 export interface Base extends Manifest {
   readonly name: BaseName
@@ -45,17 +45,15 @@ export const NOTES: Table<ProgressNote> = {
   bytesOf: ({ name }) => name.length + 8
 }
 
+const AGENT = record<KnownAgent>({
+  nodeId: number("node id"),
+  name: text("agent's name"),
+  host: text("agent's host"),
+  port: number("agent's port")
+})
+
 export const AGENTS: Table<KnownAgent> = {
-  rows: list(
-    "agents",
-    4,
-    record<KnownAgent>({
-      nodeId: number("node id"),
-      name: text("agent's name"),
-      host: text("agent's host"),
-      port: number("agent's port")
-    })
-  ),
+  rows: list("agents", 4, AGENT),
   bytesOf: ({ name, host }) => name.length + host.length + 8
 }
 
@@ -68,11 +66,8 @@ export const directPartsOf = (base: Manifest): ReadonlyArray<Part> => [
   ...base.agents
 ]
 
-export const writeManifest = (
-  { buckets, entropy, timeline }: TimelineAccess,
-  base: Base
-): Effect.Effect<void, ArchiveUnavailable> =>
-  buckets.put(base.name.key, seal(timeline.key, base.name.key, encode(MANIFEST, base), entropy.uuid()))
+export const writeManifest = (access: TimelineAccess, base: Base): Effect.Effect<void, ArchiveUnavailable> =>
+  putSealed(access, base.name.key, encode(MANIFEST, base))
 
 export interface BaseListing extends Listing {
   /** The names of the bases, newest first. */
@@ -89,12 +84,12 @@ export const listBases = (buckets: ArchiveBuckets, timeline: number): Effect.Eff
 
 /** Returns the first of these bases that has a valid manifest. */
 export const readFirstBase = Effect.fnUntraced(function* (
-  { buckets, timeline }: TimelineAccess,
+  access: TimelineAccess,
   names: ReadonlyArray<BaseName>
 ): Effect.fn.Return<Base | undefined, ArchiveUnavailable> {
   for (const name of names) {
-    const content = yield* buckets.read(name.key, (bytes) => unseal(timeline.key, name.key, bytes))
-    if (content !== undefined) return { ...decode(MANIFEST, content), name }
+    const manifest = yield* readSealed(access, name.key, MANIFEST)
+    if (manifest !== undefined) return { ...manifest, name }
   }
   return undefined
 })

@@ -10,8 +10,8 @@ import { type ArchiveUnavailable } from "./archive-buckets.ts"
 import { closedKeyOf, parseNumberedKey, prefixOf } from "./layout.ts"
 import { archiveLimits } from "./limits.ts"
 import { closedNoteOf, reopenedNoteOf } from "./notes.ts"
-import { decode, encode, seal, unseal } from "./sealing.ts"
-import { mayHaveUnprovenSuccessor, type TimelineAccess } from "./timelines.ts"
+import { decode, encode, unseal } from "./sealing.ts"
+import { mayHaveUnprovenSuccessor, putSealed, type TimelineAccess } from "./timelines.ts"
 
 const CLOSED_AT = number("log's time of the close")
 const REVOKED = Buffer.alloc(0)
@@ -45,14 +45,8 @@ export const revokeMarks = (
     discard: true
   })
 
-const writeMark = (
-  { buckets, timeline, entropy }: TimelineAccess,
-  seq: number,
-  content: Buffer
-): Effect.Effect<void, ArchiveUnavailable> => {
-  const key = closedKeyOf(timeline.number, seq)
-  return buckets.put(key, seal(timeline.key, key, content, entropy.uuid()), "replace")
-}
+const writeMark = (access: TimelineAccess, seq: number, content: Buffer): Effect.Effect<void, ArchiveUnavailable> =>
+  putSealed(access, closedKeyOf(access.timeline.number, seq), content, "replace")
 
 /** Returns the log's time at which the archive was closed at this row, or undefined if it is not closed there. */
 export const readClosedAtMs = Effect.fnUntraced(function* (

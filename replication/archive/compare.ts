@@ -5,8 +5,9 @@ import { type MutableLogState } from "#core/log/state/log-state.ts"
 import { readPageRanges } from "#core/log/tail/bulk-pages.ts"
 import { assert } from "#core/model/assert.ts"
 import { type Uuid } from "#core/model/uuid.ts"
-import { type MetadataError, type MetadataStore, type SegmentList } from "#core/ports/metadata-store.ts"
+import { type IndexPage, type MetadataError, type MetadataStore, type SegmentList } from "#core/ports/metadata-store.ts"
 import { inSlices } from "#core/runtime/slices.ts"
+import { type PartitionRange } from "#core/log/format/partition.ts"
 import { decodeList, forEachListPage } from "../garbage-collection/garbage-lists.ts"
 import { forEachLiveSegment } from "../garbage-collection/mark.ts"
 import { forEachPage } from "./layers.ts"
@@ -47,24 +48,21 @@ export const compareDatabases = Effect.fnUntraced(function* (
   const differs = (what: string): void =>
     void (result.differences.length < DIFFERENCES_MAX && result.differences.push(what))
   if (!(yield* encodeState(live)).equals(yield* encodeState(rebuilt))) differs("the log states differ")
-  yield* forEachPage(
-    live.store,
-    neededPagesOf(live.state),
-    Effect.fnUntraced(function* (pages, { topicId, partition, baseOffset }) {
-      if (pages.length === 0) return
-      const offsets = { fromOffset: Math.max(baseOffset, pages[0]!.baseOffset), toOffset: pages.at(-1)!.nextOffset }
-      const [copies] = yield* readPageRanges(rebuilt.store, [
-        { topicId, partition, ...offsets, pagesMax: Number.MAX_SAFE_INTEGER }
-      ])
-      const byOffset = new Map(copies!.map((copy) => [copy.baseOffset, copy.page]))
-      for (const page of pages) {
-        const copy = byOffset.get(page.baseOffset)
-        if (copy === undefined || Buffer.compare(copy, page.page) !== 0)
-          differs(`index page ${topicId}/${partition}/${page.baseOffset} ${copy ? "differs" : "is missing"}`)
-      }
-      result.pages += pages.length
-    })
-  )
+  const comparePages = Effect.fnUntraced(function* (pages: ReadonlyArray<IndexPage>, range: PartitionRange) {
+    if (pages.length === 0) return
+    const { topicId, partition, baseOffset } = range
+    const offsets = { fromOffset: Math.max(baseOffset, pages[0]!.baseOffset), toOffset: pages.at(-1)!.nextOffset }
+    const query = { topicId, partition, ...offsets, pagesMax: Number.MAX_SAFE_INTEGER }
+    const [copies] = yield* readPageRanges(rebuilt.store, [query])
+    const byOffset = new Map(copies!.map((copy) => [copy.baseOffset, copy.page]))
+    for (const page of pages) {
+      const copy = byOffset.get(page.baseOffset)
+      if (copy === undefined || Buffer.compare(copy, page.page) !== 0)
+        differs(`index page ${topicId}/${partition}/${page.baseOffset} ${copy ? "differs" : "is missing"}`)
+    }
+    result.pages += pages.length
+  })
+  yield* forEachPage(live.store, neededPagesOf(live.state), comparePages)
   const purgeSeqs = new Set(live.state.deletedTopicIds.values())
   const flushSeqs = new Set<number>()
   const unlisted = new Map<Uuid, number>()

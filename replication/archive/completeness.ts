@@ -74,10 +74,7 @@ export const findCompleteness = Effect.fnUntraced(function* (
 })
 
 /** An agent that was paused until its membership expired does not notice a close, and may take over when it resumes. */
-const hasLaterMarker = (
-  { buckets }: OpenedArchive,
-  name: EpochName | undefined
-): Effect.Effect<boolean, ArchiveUnavailable> =>
+const hasLaterMarker = ({ buckets }: OpenedArchive, name: EpochName | undefined) =>
   Effect.map(buckets.list(MARKERS_PREFIX), ({ holders }) =>
     holders.keys().some((key) => {
       const marker = parseMarkerKey(key)

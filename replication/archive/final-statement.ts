@@ -23,8 +23,8 @@ import { archiveLimits } from "./limits.ts"
 import { ROWS } from "./log-objects.ts"
 import { changesAccess } from "./log-writer.ts"
 import { KeptRows, RecentRows } from "./recent-rows.ts"
-import { decode, encode, seal, unseal } from "./sealing.ts"
-import { type TimelineAccess } from "./timelines.ts"
+import { encode } from "./sealing.ts"
+import { putSealed, readSealed, type TimelineAccess } from "./timelines.ts"
 
 /** The rows follow the row with this seq and nonce. */
 const STATEMENT = record({ seq: number("seq"), nonce: uuid("nonce"), rows: ROWS })
@@ -48,10 +48,8 @@ export const layer = (options: ArchiveOptions): Layer.Layer<KeptRows, never, Fol
     })
   )
 
-const writeFinalStatement = Effect.fnUntraced(function* (
-  { buckets, entropy, options, state, tail }: AgentAccess,
-  recent: RecentRows
-): Effect.fn.Return<void> {
+const writeFinalStatement = Effect.fnUntraced(function* (access: AgentAccess, recent: RecentRows) {
+  const { options, state, tail } = access
   const [name, timeline] = [epochNameOf(state), writableTimelineOf(options, state)]
   if (name === undefined || timeline === undefined) return
   const { rowsInFlight } = tail.slots
@@ -60,24 +58,16 @@ const writeFinalStatement = Effect.fnUntraced(function* (
   const rows = [...recent.after(0), ...rowsInFlight]
   if (state.archive.isExposed && rows.some(changesAccess)) return
   const { seq, nonce } = rows[0] === undefined ? state : { seq: rows[0].seq - 1, nonce: rows[0].prevNonce }
-  const key = statementKeyOf(name)
-  const object = seal(timeline.key, key, encode(STATEMENT, { seq, nonce, rows }), entropy.uuid())
-  yield* Effect.matchEffect(withinStopTime(buckets.put(key, object), archiveLimits.stopStatementMs), {
-    onSuccess: () => logEvent("archive.statement_written", { ...facts(name), lastSeq: seq + rows.length }),
-    onFailure: (error) => logEvent("archive.statement_failed", { ...facts(name), why: failureTextOf(error) })
+  const put = putSealed({ ...access, timeline }, statementKeyOf(name), encode(STATEMENT, { seq, nonce, rows }))
+  const facts = { timeline: name.timeline, epoch: name.epoch }
+  yield* Effect.matchEffect(withinStopTime(put, archiveLimits.stopStatementMs), {
+    onSuccess: () => logEvent("archive.statement_written", { ...facts, lastSeq: seq + rows.length }),
+    onFailure: (error) => logEvent("archive.statement_failed", { ...facts, why: failureTextOf(error) })
   })
 })
 
-const facts = ({ timeline, epoch }: EpochName) => ({ timeline, epoch })
-
 /** Returns undefined if no bucket has a valid statement of this epoch. */
 export const readFinalStatement = (
-  { buckets, timeline }: TimelineAccess,
+  access: TimelineAccess,
   name: EpochName
-): Effect.Effect<FinalStatement | undefined, ArchiveUnavailable> => {
-  const key = statementKeyOf(name)
-  return Effect.map(
-    buckets.read(key, (bytes) => unseal(timeline.key, key, bytes)),
-    (content) => content && decode(STATEMENT, content)
-  )
-}
+): Effect.Effect<FinalStatement | undefined, ArchiveUnavailable> => readSealed(access, statementKeyOf(name), STATEMENT)

@@ -7,36 +7,29 @@
  */
 import { Effect } from "effect"
 import { chunksOf } from "effect/Array"
-import { byteArray, type Field, list, number, record, signed } from "#core/log/format/field.ts"
+import { byteArray, type Field, list, number, record, signed, type ValueOf } from "#core/log/format/field.ts"
 import { PARTITION_FIELDS, type PartitionRange } from "#core/log/format/partition.ts"
 import { readPageRanges } from "#core/log/tail/bulk-pages.ts"
 import { type IndexPage, type MetadataCalls, type MetadataError } from "#core/ports/metadata-store.ts"
 import { type ArchiveBuckets, type ArchiveError, type ArchiveUnavailable } from "./archive-buckets.ts"
 import { archiveLimits } from "./limits.ts"
-import { clip, type PagePlace, type RangeSet, toRangeSet } from "./page-ranges.ts"
-import { type Part, PART, readPart, type Table, TableWriter, type WritePart } from "./parts.ts"
+import { clip, type RangeSet, toRangeSet } from "./page-ranges.ts"
+import { PART, readPart, type Table, TableWriter, type WritePart } from "./parts.ts"
 import { decode, encode } from "./sealing.ts"
-
-export interface Layer {
-  readonly index: Part
-  /** The size of the pages. */
-  readonly bytes: number
-}
-
-export interface LayerIndex {
-  readonly ranges: RangeSet
-  readonly parts: ReadonlyArray<PagePlace & { readonly part: Part }>
-}
 
 const PLACE = { ...PARTITION_FIELDS, baseOffset: number("base offset") }
 const RANGE = { ...PLACE, nextOffset: number("next offset") }
 
-export const LAYERS = list("layers", 3, record<Layer>({ index: PART, bytes: number("layer's size") }))
+/** `bytes` is the size of the pages. */
+const LAYER = record({ index: PART, bytes: number("layer's size") })
+export type Layer = ValueOf<typeof LAYER>
+export const LAYERS = list("layers", 3, LAYER)
 
-const INDEX = record<LayerIndex>({
+const INDEX = record({
   ranges: list("ranges", 19, record<PartitionRange>(RANGE)),
   parts: list("layer's parts", 20, record({ ...PLACE, part: PART }))
 })
+export type LayerIndex = ValueOf<typeof INDEX>
 
 /** A part is decrypted into a buffer of its own, so its pages need no copies. */
 const PAGE_BYTES: Field<Uint8Array> = { ...byteArray("page"), read: (reader) => reader.viewOf("page") }
@@ -65,17 +58,13 @@ export const forEachPage = Effect.fnUntraced(function* <E>(
     const queries = some.map((range) => queryOf(range, range.baseOffset, firstPagesPerRange))
     for (const [index, first] of (yield* readPageRanges(store, queries)).entries()) {
       const range = some[index]!
-      yield* take(
-        first.filter(({ nextOffset }) => nextOffset > range.baseOffset),
-        range
-      )
+      const overlapping = first.filter(({ nextOffset }) => nextOffset > range.baseOffset)
+      yield* take(overlapping, range)
       for (let last = first[firstPagesPerRange - 1]; last !== undefined;) {
         const { baseOffset } = last
         const [pages = []] = yield* readPageRanges(store, [queryOf(range, baseOffset, laterPagesPerRange)])
-        yield* take(
-          pages.filter((page) => page.baseOffset > baseOffset),
-          range
-        )
+        const unseen = pages.filter((page) => page.baseOffset > baseOffset)
+        yield* take(unseen, range)
         last = pages[laterPagesPerRange - 1]
       }
     }

@@ -7,23 +7,17 @@
  * backup, and that garbage still exists.
  */
 import { Effect } from "effect"
-import { byteArray, list, number, record, text } from "#core/log/format/field.ts"
+import { byteArray, list, number, record, text, type ValueOf } from "#core/log/format/field.ts"
 import { type LogState } from "#core/log/state/log-state.ts"
 import { type MetadataError, type MetadataStore, type SegmentList } from "#core/ports/metadata-store.ts"
-import { forEachListPage, garbageSetOf } from "../garbage-collection/garbage-lists.ts"
+import { forEachListPage, garbageSetOf, readFirstPeriodMs } from "#replication/garbage-collection/garbage-lists.ts"
 import { ALL_TIME, type TimeRange } from "../garbage-collection/time-range.ts"
 import { type ArchiveUnavailable } from "./archive-buckets.ts"
-import { type Part, PARTS, type Table, TableWriter, type WritePart } from "./parts.ts"
+import { PARTS, type Table, TableWriter, type WritePart } from "./parts.ts"
 
-export interface Slice extends TimeRange {
-  readonly parts: ReadonlyArray<Part>
-}
-
-export const SLICES = list(
-  "slices",
-  3,
-  record<Slice>({ fromMs: number("slice's start"), beforeMs: number("slice's end"), parts: PARTS })
-)
+const SLICE = record({ fromMs: number("slice's start"), beforeMs: number("slice's end"), parts: PARTS })
+export type Slice = ValueOf<typeof SLICE>
+export const SLICES = list("slices", 3, SLICE)
 
 export const LISTS: Table<SegmentList> = {
   rows: list(
@@ -59,7 +53,8 @@ export const writeSlices = Effect.fnUntraced(function* (
 ): Effect.fn.Return<ReadonlyArray<Slice>, MetadataError | ArchiveUnavailable> {
   const known = new Map(reusable.map((slice) => [slice.fromMs, slice]))
   const slices: Array<Slice> = []
-  for (const range of sliceRangesOf(yield* readOldestMs(parts), at.closedThroughMs)) {
+  const oldestMs = yield* readFirstPeriodMs(parts, parts.bucketSets)
+  for (const range of sliceRangesOf(oldestMs, at.closedThroughMs)) {
     const isOpen = range.beforeMs === ALL_TIME.beforeMs
     const slice = known.get(range.fromMs)
     if (!isOpen && slice?.beforeMs === range.beforeMs) slices.push(slice)
@@ -78,13 +73,6 @@ export const sliceRangesOf = (oldestMs: number, closedThroughMs: number): Readon
   }
   return starts.map((fromMs, index) => ({ fromMs, beforeMs: starts[index + 1] ?? ALL_TIME.beforeMs }))
 }
-
-/** Returns Infinity if there are no lists. */
-const readOldestMs = ({ store, shard, bucketSets }: SliceParts): Effect.Effect<number, MetadataError> =>
-  Effect.map(
-    Effect.forEach(bucketSets, (bucketSet) => store.segmentLists({ ...ALL_TIME, shard, bucketSet, limit: 1 })),
-    (firsts) => Math.min(...firsts.flat().map(({ periodMs }) => periodMs))
-  )
 
 /** The set without a name has the marker which shows that the lists are complete. */
 const writeSlice = Effect.fnUntraced(function* (parts: SliceParts, range: TimeRange, indexedSeq: number) {

@@ -13,7 +13,7 @@ import { noteRebuild, readLosses, skipLosses } from "#core/log/tail/log-history.
 import { writePages } from "#core/log/tail/bulk-pages.ts"
 import { UUID_ZERO } from "#core/model/uuid.ts"
 import { portLimits } from "#core/ports/limits.ts"
-import { type MetadataError, type MetadataStore } from "#core/ports/metadata-store.ts"
+import { type IndexPage, type MetadataError, type MetadataStore } from "#core/ports/metadata-store.ts"
 import { writeLists } from "../garbage-collection/garbage-lists.ts"
 import { WALK_REQUESTED } from "../copies/scrub/background-scrub.ts"
 import { type ArchiveError } from "./archive-buckets.ts"
@@ -75,11 +75,7 @@ const beginLoad = Effect.fnUntraced(function* (store: Store, baseKey: string) {
 })
 
 /** The new loss gets a number that neither database has used, because a recovery stores its notes under that number. */
-const clear = Effect.fnUntraced(function* (
-  { base }: BaseReader,
-  store: Store,
-  isRebuild: boolean
-): Effect.fn.Return<void, LoadError> {
+const clear = Effect.fnUntraced(function* ({ base }: BaseReader, store: Store, isRebuild: boolean) {
   const { found } = yield* readLosses(store, base.shard)
   const through = Math.max(found, base.losses)
   if (isRebuild) yield* noteRebuild(store, base.shard, through + 1)
@@ -92,13 +88,9 @@ const planCopies = Effect.fnUntraced(function* (reader: BaseReader, store: Store
   const { base, buckets } = reader
   const state = yield* reader.readState()
   const needed = toRangeSet([...neededPagesOf(state), ...oldCopyPagesOf(state)])
+  const isNeeded = (page: IndexPage): boolean => overlapsOf(needed, page).length > 0
   const ofPages = (yield* reader.readPagePartsOf([...base.layers, ...base.oldCopies])).map((part) =>
-    Effect.flatMap(readRows(buckets, PAGES, part), (pages) =>
-      writePages(
-        store,
-        pages.filter((page) => overlapsOf(needed, page).length > 0)
-      )
-    )
+    Effect.flatMap(readRows(buckets, PAGES, part), (pages) => writePages(store, pages.filter(isNeeded)))
   )
   const ofLists = base.slices
     .flatMap(({ parts }) => parts)

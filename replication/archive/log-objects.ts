@@ -15,8 +15,8 @@ import { type LogRow, type LogTail } from "#core/ports/metadata-store.ts"
 import { type ArchiveUnavailable, type Listing } from "./archive-buckets.ts"
 import { type LogObjectName, logObjectNameOf, parseLogObjectName, prefixOf } from "./layout.ts"
 import { archiveLimits } from "./limits.ts"
-import { decode, encode, seal, unseal } from "./sealing.ts"
-import { type TimelineAccess } from "./timelines.ts"
+import { encode } from "./sealing.ts"
+import { putSealed, readSealed, type TimelineAccess } from "./timelines.ts"
 
 /** A row, and the log's epoch after it. */
 export interface LogPlace extends LogTail {
@@ -44,31 +44,23 @@ const placeAfter = (before: LogPlace, rows: ReadonlyArray<LogRow>): LogPlace =>
 
 /** The rows must follow `end`. Returns the new end. */
 export const writeLogObject = (
-  { buckets, entropy, timeline }: TimelineAccess,
+  access: TimelineAccess,
   end: LogPlace,
   rows: ReadonlyArray<LogRow>
 ): Effect.Effect<LogPlace, ArchiveUnavailable> => {
   const last = placeAfter(end, rows)
-  const { key } = logObjectNameOf(timeline.number, { firstSeq: end.seq + 1, lastSeq: last.seq, epoch: last.epoch })
-  return Effect.as(buckets.put(key, seal(timeline.key, key, encode(ROWS, rows), entropy.uuid())), last)
+  const name = { firstSeq: end.seq + 1, lastSeq: last.seq, epoch: last.epoch }
+  return Effect.as(putSealed(access, logObjectNameOf(access.timeline.number, name).key, encode(ROWS, rows)), last)
 }
 
 /** Returns undefined if no copy is valid. */
 export const readLogObject = (
-  { buckets, timeline }: TimelineAccess,
+  access: TimelineAccess,
   { key }: LogObjectName
-): Effect.Effect<ReadonlyArray<LogRow> | undefined, ArchiveUnavailable> =>
-  Effect.map(
-    buckets.read(key, (bytes) => unseal(timeline.key, key, bytes)),
-    (content) => content && decode(ROWS, content)
-  )
+): Effect.Effect<ReadonlyArray<LogRow> | undefined, ArchiveUnavailable> => readSealed(access, key, ROWS)
 
 /** Returns whether a writer with the timeline's key has written the object, even if no copy is valid any more. */
-const isGenuine = (
-  access: TimelineAccess,
-  { strays }: Listing,
-  name: LogObjectName
-): Effect.Effect<boolean, ArchiveUnavailable> =>
+const isGenuine = (access: TimelineAccess, { strays }: Listing, name: LogObjectName) =>
   strays.has(name.key) ? Effect.map(readLogObject(access, name), Boolean) : Effect.succeed(true)
 
 const logObjectsIn = ({ holders }: Listing, timeline: number): ReadonlyArray<LogObjectName> =>
@@ -154,10 +146,8 @@ export const readLog = Effect.fnUntraced(function* <E>(
         end = placeAfter(end, rows)
       } else if (end.seq < untilSeq) {
         unusable.set(window[index]!, content === undefined ? "damaged" : "forked")
-        planned = chainOfNames(
-          names.filter((name) => !unusable.has(name)),
-          end
-        )
+        const usable = names.filter((name) => !unusable.has(name))
+        planned = chainOfNames(usable, end)
         break
       }
     }

@@ -68,28 +68,24 @@ export const repair = Effect.fnUntraced(function* (
   if (lacksCopy(claimKeyOf(timeline.number))) yield* buckets.put(claimKeyOf(timeline.number), claimOf(timeline))
   const turns = Math.ceil(objects.size / archiveLimits.objectsVerifiedPerPass)
   const due = [...objects].filter(([key], index) => lacksCopy(key) || index % turns === pass % turns)
-  const lost = yield* Effect.filter(
-    due,
-    ([key, secret]) => Effect.map(repairObject(buckets, key, secret), (is) => !is),
-    {
-      concurrency: archiveLimits.objectsInFlight
-    }
-  )
+  const lost = yield* Effect.filter(due, ([key, secret]) => repairOrFindLost(buckets, key, secret), {
+    concurrency: archiveLimits.objectsInFlight
+  })
   return lost.map(([key]) => key)
 })
 
-/** Returns false if a quorum has responded, and has no valid copy. */
-const repairObject = Effect.fnUntraced(function* (buckets: ArchiveBuckets, key: string, secret: Uint8Array) {
+/** Returns true if the object is lost: a quorum has responded, and has no valid copy. */
+const repairOrFindLost = Effect.fnUntraced(function* (buckets: ArchiveBuckets, key: string, secret: Uint8Array) {
   const isValid = (copy: Buffer | undefined): boolean => copy !== undefined && unseal(secret, key, copy) !== undefined
   const copies = yield* buckets.readCopies(key, isValid)
   const { valid = [], invalid = [] } = Object.groupBy(copies, ([, copy]) => (isValid(copy) ? "valid" : "invalid"))
   buckets.mayLackCopies ||= valid.length === 0 || buckets.members().some((bucket) => !copies.has(bucket))
-  if (valid.length === 0) return !buckets.isQuorum(copies.keys())
+  if (valid.length === 0) return buckets.isQuorum(copies.keys())
   for (const [bucket, copy] of invalid.filter(([each]) => buckets.members().includes(each))) {
     if (copy !== undefined) yield* logEvent("archive.copy_damaged", { bucket: bucket.name, key })
     yield* Effect.catch(buckets.putIn(bucket, key, valid[0]![1]!, copy ? "replace" : "put"), buckets.noteFailure)
   }
-  return true
+  return false
 })
 
 /**

@@ -10,6 +10,7 @@ import { abortPageKeyOf, jumpPageKeyOf, oldCopyPageKeysOf, pageKeyOf } from "#co
 import { type LogState, type PartitionState } from "#core/log/state/log-state.ts"
 import { abortsStartOf } from "#core/log/state/transaction-log.ts"
 import { countWhile } from "#core/model/collections/sorted-values.ts"
+import { sumOf } from "#core/model/collections/sum-of.ts"
 
 export type RangeSet = ReadonlyArray<PartitionRange>
 
@@ -103,7 +104,6 @@ export const lastIndexUpTo = (items: ReadonlyArray<PagePlace>, place: PagePlace)
 
 /** Estimates which fraction of the set's pages is also in `needed`. Each range counts the same. */
 export const fractionNeeded = (set: RangeSet, needed: RangeSet): number => {
-  const lengthOf = (ranges: RangeSet): number =>
-    ranges.reduce((sum, each) => sum + each.nextOffset - each.baseOffset, 0)
-  return set.reduce((sum, range) => sum + lengthOf(overlapsOf(needed, range)) / lengthOf([range]), 0) / set.length
+  const lengthOf = (ranges: RangeSet): number => sumOf(ranges, (each) => each.nextOffset - each.baseOffset)
+  return sumOf(set, (range) => lengthOf(overlapsOf(needed, range)) / lengthOf([range])) / set.length
 }

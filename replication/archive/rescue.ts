@@ -74,13 +74,14 @@ const rescue = (parts: RescueParts): Effect.Effect<void, ArchiveUnavailable> =>
     const { state, recent, progress, hold } = parts
     const [timeline, rows] = [parts.writableTimeline(), recent.after(progress.archivedSeq)]
     if (timeline === undefined || rows.length === 0 || hold.isActive()) return Effect.void
-    return appendRows({ ...parts, timeline }, { rows, isExposed: state.archive.isExposed })
+    return appendRows({ ...parts, timeline }, rows, state.archive.isExposed)
   })
 
 const appendRows = Effect.fnUntraced(function* (
   access: TimelineAccess,
-  { rows, isExposed }: { readonly rows: ReadonlyArray<LogRow>; readonly isExposed: boolean }
-): Effect.fn.Return<void, ArchiveUnavailable> {
+  rows: ReadonlyArray<LogRow>,
+  isExposed: boolean
+) {
   const found = yield* findArchiveEnd(access)
   let { end } = found ?? {}
   const later = rows.filter(({ seq }) => seq > (end?.seq ?? 0))

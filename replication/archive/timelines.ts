@@ -13,10 +13,11 @@ import { Effect } from "effect"
 import { type LogState } from "#core/log/state/log-state.ts"
 import { type Entropy } from "#core/ports/entropy.ts"
 import { type Bucket, definiteError } from "#core/ports/object-store.ts"
+import { type Field } from "#core/log/format/field.ts"
 import { type ArchiveBuckets, ArchiveUnavailable, getFrom } from "./archive-buckets.ts"
 import { type KeyCustody, type Timeline } from "./key-shares.ts"
 import { claimKeyOf, CLAIMS_PREFIX, parseNumberedKey } from "./layout.ts"
-import { derive, newSecret } from "./sealing.ts"
+import { decode, derive, newSecret, seal, unseal } from "./sealing.ts"
 
 /** What every reader and writer of the archive needs. */
 export interface ArchiveAccess {
@@ -27,6 +28,24 @@ export interface ArchiveAccess {
 
 export interface TimelineAccess extends ArchiveAccess {
   readonly timeline: Timeline
+}
+
+/** Writes an object that only the timeline's key can open. */
+export const putSealed = (
+  { buckets, entropy, timeline }: TimelineAccess,
+  key: string,
+  content: Uint8Array,
+  how?: "put" | "replace"
+): Effect.Effect<void, ArchiveUnavailable> => buckets.put(key, seal(timeline.key, key, content, entropy.uuid()), how)
+
+/** Returns undefined if no bucket has a valid copy. */
+export const readSealed = <Value>(
+  { buckets, timeline }: TimelineAccess,
+  key: string,
+  field: Field<Value>
+): Effect.Effect<Value | undefined, ArchiveUnavailable> => {
+  const read = buckets.read(key, (bytes) => unseal(timeline.key, key, bytes))
+  return Effect.map(read, (content) => content && decode(field, content))
 }
 
 /** Returns the timeline in which the log is being archived, or undefined if it has none yet. */
@@ -64,10 +83,6 @@ export const findCertainClaim = ({ buckets }: ArchiveAccess): Effect.Effect<numb
     const [key = ""] = Array.from(holders).findLast(([, some]) => buckets.isQuorum(some)) ?? []
     return parseNumberedKey(key) ?? 0
   })
-
-/** Reads each copy once, because a claim that one response has shown must count even if the next read would fail. */
-const readClaims = (buckets: ArchiveBuckets, timeline: number): ReturnType<ArchiveBuckets["readCopies"]> =>
-  buckets.readCopies(claimKeyOf(timeline), () => true)
 
 /** Returns whether a quorum has a claim of this timeline's number that was made with another key. */
 export const isClaimedByOther = ({ buckets, timeline }: TimelineAccess): Effect.Effect<boolean> =>
@@ -128,12 +143,15 @@ export const claimNext = Effect.fnUntraced(function* (
  */
 type Successor = "proven" | "claimed" | "none" | "unknown"
 
-export const findSuccessor = ({ buckets, timeline }: TimelineAccess): Effect.Effect<Successor> =>
-  Effect.map(readClaims(buckets, timeline.number + 1), (copies) => {
+export const findSuccessor = ({ buckets, timeline }: TimelineAccess): Effect.Effect<Successor> => {
+  // Each copy is read once, because a claim that one response has shown must count even if the next read would fail.
+  const read = buckets.readCopies(claimKeyOf(timeline.number + 1), () => true)
+  return Effect.map(read, (copies) => {
     if (copies.values().some((copy) => hasProof(copy, timeline))) return "proven"
-    if (isInQuorum(buckets, copies)) return "claimed"
+    if (buckets.isQuorum(copies.keys().filter((bucket) => copies.get(bucket) !== undefined))) return "claimed"
     return buckets.isQuorum(copies.keys().filter((bucket) => copies.get(bucket) === undefined)) ? "none" : "unknown"
   })
+}
 
 /** Reads only the nearest bucket. Returns true if that bucket has the next timeline's claim, or does not respond. */
 export const mayHaveSuccessor = ({ buckets, timeline }: TimelineAccess): Effect.Effect<boolean> => {
@@ -156,6 +174,3 @@ export const mayHaveUnprovenSuccessor = ({ buckets, timeline }: TimelineAccess):
 }
 
 export const isKnownToExist = (successor: Successor): boolean => successor === "proven" || successor === "claimed"
-
-const isInQuorum = (buckets: ArchiveBuckets, copies: ReadonlyMap<Bucket, Buffer | undefined>): boolean =>
-  buckets.isQuorum(copies.keys().filter((bucket) => copies.get(bucket) !== undefined))

@@ -131,16 +131,12 @@ const readRange = Effect.fnUntraced(function* (reader: BaseReader, scratch: Stor
   const pagesMax = Math.min(range.pagesMax, portLimits.indexPagesPerRead)
   const pages = new Map<number, IndexPage>()
   const offsets = { baseOffset: fromOffset, nextOffset: Math.max(toOffset, fromOffset + 1) }
-  yield* reader.scanPages(
-    { topicId, partition, ...offsets },
-    (page) => pages.set(page.baseOffset, page).size < pagesMax
-  )
+  const take = (page: IndexPage): boolean => pages.set(page.baseOffset, page).size < pagesMax
+  yield* reader.scanPages({ topicId, partition, ...offsets }, take)
   for (const page of (yield* scratch.readIndexPages([range])).flat()) pages.set(page.baseOffset, page)
   const sorted = [...pages.values()].sort((left, right) => left.baseOffset - right.baseOffset)
-  const first = Math.max(
-    0,
-    sorted.findLastIndex(({ baseOffset }) => baseOffset <= fromOffset)
-  )
+  const containing = sorted.findLastIndex(({ baseOffset }) => baseOffset <= fromOffset)
+  const first = Math.max(0, containing)
   return sorted.slice(first, first + pagesMax)
 })
 
