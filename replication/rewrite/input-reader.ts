@@ -36,7 +36,7 @@ import { type SummarizedBatches, SUMMARY_FIELDS, summarizeBatches } from "./batc
 import { copyRunsJob, describeRuns, type PlacedRun, unpackRows } from "./copy-runs-job.ts"
 import { concurrencyOf, rewriteLimits } from "./limits.ts"
 import { type RewriteContext } from "./rewrite-context.ts"
-import { failureOfLoss, RewriteFailed, unfit } from "./rewrite-kind.ts"
+import { retryable, type RewriteFailed, unfit } from "./rewrite-kind.ts"
 
 export interface InputSource extends Pick<
   RewriteContext,
@@ -98,11 +98,12 @@ const summarized = (batches: Buffer): SummarizedBatches => ({ batches, summary: 
  * Allocates a pooled buffer for jobs to write to, until the scope closes. Even a tiny target is pooled, because a job
  * with one ordinary target runs on the main thread.
  */
-export const allocateTarget = (bytes: number): Effect.Effect<Buffer, never, Scope.Scope> =>
-  Effect.acquireRelease(
-    Effect.sync(() => bufferPool.allocate(Math.max(bytes, POOLED_BYTES_MIN)).subarray(0, bytes)),
-    (target) => Effect.sync(() => bufferPool.release(target))
-  )
+export const allocateTarget = (bytes: number): Effect.Effect<Buffer, never, Scope.Scope> => {
+  const allocate = Effect.sync(() => bufferPool.allocate(Math.max(bytes, POOLED_BYTES_MIN)).subarray(0, bytes))
+  return Effect.acquireRelease(allocate, release)
+}
+
+const release = (pooled: Buffer): Effect.Effect<void> => Effect.sync(() => bufferPool.release(pooled))
 
 /**
  * Returns an effect that lets one fiber continue in each turn of the event loop. Concurrent fibers run it before work
@@ -153,11 +154,8 @@ export const rangesOf = (
   return ranges
 }
 
-const isNear = (
-  { offset, length, runBytes }: InputRange,
-  { byteOffset, byteLength }: RunRef,
-  gapBytesMax: number
-): boolean => {
+const isNear = (range: InputRange, { byteOffset, byteLength }: RunRef, gapBytesMax: number): boolean => {
+  const { offset, length, runBytes } = range
   const gapBytes = byteOffset - offset - length
   const joinedBytes = byteOffset + byteLength - offset
   if (gapBytes > gapBytesMax || joinedBytes > rewriteLimits.rewriteOutputBytes) return false
@@ -170,8 +168,9 @@ const bytesOf = (bytes: Buffer, { offset }: InputRange, { byteOffset, byteLength
 const readRange = Effect.fnUntraced(function* (reading: Reading, range: InputRange) {
   const { source } = reading
   const { segment, offset, length, runs } = range
+  // The read stays interruptible.
   const copyFrom = <E>(read: Effect.Effect<Buffer, E>): Effect.Effect<boolean, E | RewriteFailed> =>
-    usePooled(read, (bytes) => copyRuns(reading, range, bytes))
+    Effect.acquireUseRelease(Effect.interruptible(read), (bytes) => copyRuns(reading, range, bytes), release)
   yield* paced(source.rate, length)
   const bucket = ownBucketOf(source, segment)
   if (bucket !== undefined) {
@@ -183,19 +182,10 @@ const readRange = Effect.fnUntraced(function* (reading: Reading, range: InputRan
     }
   }
   const isValid = (bytes: Buffer): boolean => runs.every((run) => isRunValid(bytesOf(bytes, range, run), run))
-  const any = source.segments
-    .read(segment, { offset, length }, isValid)
-    .pipe(Effect.mapError(({ message }) => new RewriteFailed({ reason: "unavailable", message })))
+  const any = Effect.mapError(source.segments.read(segment, { offset, length }, isValid), retryable)
   assert(yield* copyFrom(any), "the segment store returns valid runs")
   source.counters.readBytes.any += length
 })
-
-/** Releases the bytes after their use. The read itself stays interruptible. */
-const usePooled = <A, E, UseError>(
-  read: Effect.Effect<Buffer, E>,
-  use: (bytes: Buffer) => Effect.Effect<A, UseError>
-): Effect.Effect<A, E | UseError> =>
-  Effect.acquireUseRelease(Effect.interruptible(read), use, (bytes) => Effect.sync(() => bufferPool.release(bytes)))
 
 /** Copies the range's runs to their places. Returns false if a run is corrupt. */
 const copyRuns = Effect.fnUntraced(function* ({ takeTurn, places, copies }: Reading, range: InputRange, bytes: Buffer) {
@@ -204,10 +194,7 @@ const copyRuns = Effect.fnUntraced(function* ({ takeTurn, places, copies }: Read
   for (const runs of sizedGroupsOf(range.runs, ({ byteLength }) => byteLength, bounds)) {
     yield* takeTurn
     const placed = runs.map((run) => places.get(run)!)
-    const table = yield* Effect.mapError(
-      workers.run(copyRunsJob, describeRuns(bytes, range.offset, placed)),
-      failureOfLoss
-    )
+    const table = yield* Effect.mapError(workers.run(copyRunsJob, describeRuns(bytes, range.offset, placed)), retryable)
     if (table === undefined) return false
     for (const [index, summary] of unpackRows(SUMMARY_FIELDS, table).entries()) {
       const { run, target, targetAt } = placed[index]!

@@ -6,7 +6,6 @@ import { Effect, Schema, type Scope } from "effect"
 import { type AbortSearch } from "#core/fetch/aborted-transactions.ts"
 import { type JoinedPiece, type RewritePlan, spansOf } from "#core/log/features/rewrites/format.ts"
 import { type LogState, type PartitionState, type RunRef } from "#core/log/state/log-state.ts"
-import { type WorkerLost } from "#core/ports/workers.ts"
 import { type SummarizedBatches } from "./batch-summary.ts"
 import { type RewritePiece } from "#core/log/state/generations.ts"
 import { type AbortedTransaction } from "#core/log/state/transaction-log.ts"
@@ -25,8 +24,8 @@ export class RewriteFailed extends Schema.TaggedError<RewriteFailed>()("RewriteF
 export const unfit = (message: string): Effect.Effect<never, RewriteFailed> =>
   Effect.fail(new RewriteFailed({ reason: "unfit", message }))
 
-/** The loss of a thread is not the plan's fault, so the plan is retried. The retry allocates new targets. */
-export const failureOfLoss = ({ message }: WorkerLost): RewriteFailed =>
+/** A failure that is not the plan's fault, such as the loss of a thread, so the plan is retried with new targets. */
+export const retryable = ({ message }: { readonly message: string }): RewriteFailed =>
   new RewriteFailed({ reason: "unavailable", message })
 
 /** An offset range below `residentOffset`. Loading ends after the run that reaches one of the optional limits. */
@@ -43,6 +42,8 @@ export interface StoredRun {
   /** The byte position of the run's `nextOffset`. */
   readonly endPosition: number
 }
+
+type Loading<A> = Effect.Effect<A, RewriteFailed>
 
 export interface RewriteTools {
   readonly state: LogState
@@ -68,23 +69,17 @@ export interface RewriteTools {
    * Loads the partition's current runs, from the run that contains the offset `from` to the last run that starts below
    * `to`. It returns at least one run, and at most the runs of one index page.
    */
-  readonly loadRuns: (
-    partition: PartitionState,
-    from: number,
-    to: number
-  ) => Effect.Effect<ReadonlyArray<RunRef>, RewriteFailed>
+  readonly loadRuns: (partition: PartitionState, from: number, to: number) => Loading<ReadonlyArray<RunRef>>
   /** Finds the aborted transactions of these batches (see core/fetch/aborted-transactions.ts). */
   readonly findAborted: (
     search: AbortSearch,
     batches: ReadonlyArray<Buffer>
-  ) => Effect.Effect<ReadonlyArray<AbortedTransaction>, RewriteFailed>
+  ) => Loading<ReadonlyArray<AbortedTransaction>>
   /**
    * Loads the runs of many partitions in bulk, starting with the run that contains `fromOffset`. A partition's list
    * ends early at an index page that is unreadable or has no byte positions.
    */
-  readonly loadStoredRuns: (
-    wanted: ReadonlyArray<WantedRuns>
-  ) => Effect.Effect<ReadonlyArray<ReadonlyArray<StoredRun>>, RewriteFailed>
+  readonly loadStoredRuns: (wanted: ReadonlyArray<WantedRuns>) => Loading<ReadonlyArray<ReadonlyArray<StoredRun>>>
   /**
    * Reads the accepted batches of each run, validated and stamped with their offsets. It reads from this region's
    * bucket, within the byte budget, and bypasses the cache. The runs of a group follow each other in one pooled buffer,
@@ -114,17 +109,13 @@ export const isStalled = ({ state, canBeMoved }: RewriteTools, plan: RewritePlan
     [...spansOf(plan).values()].flatMap((span) => state.topicById(span.topicId)?.partitions[span.partition] ?? [])
   )
 
-interface Draft {
-  readonly parameters: ReadonlyArray<number>
-}
-
-export interface OutputDraft extends Draft {
+export interface OutputDraft extends Pick<RewritePlan, "parameters"> {
   /** The pieces of one partition must be consecutive. No output contains pieces of two slices. */
   readonly slices: ReadonlyArray<ReadonlyArray<RewritePiece>>
 }
 
 /** The runs stay as they are, and only get new index pages. Each partition has one piece. */
-export interface JoinDraft extends Draft {
+interface JoinDraft extends Pick<RewritePlan, "parameters"> {
   readonly joined: ReadonlyArray<JoinedPiece>
 }
 

@@ -48,10 +48,7 @@ export const makeLeader = (context: RewriteContext): Record<"advance" | "end", S
 const submit = ({ log }: Leader, step: RewriteStep) =>
   Effect.map(log.submit({ kind: "rewrite", step }), ({ result }) => result === "done")
 
-const ownPlansOf = <Plan extends { readonly planId: string }>(
-  leader: Leader,
-  plans: ReadonlyArray<Plan>
-): ReadonlyArray<Plan> => {
+const ownPlansOf = <Plan extends { readonly planId: string }>(leader: Leader, plans: ReadonlyArray<Plan>) => {
   const { self } = leader.directory
   const leaders = leadersOf(leader)
   if (!leaders.some(({ session }) => session === self.session)) return []
@@ -98,19 +95,14 @@ const advance = Effect.fnUntraced(function* (leader: Leader, planId: string) {
   const pages = pagesOfRewrite(state, sealed)
   const wrong = yield* writeVerifiedPages(leader.store, pages)
   if (wrong.length > 0) return yield* unfit(`an index page of plan ${planId} does not read back as it was written`)
-  yield* recordCopies(leader, sealed)
+  yield* recordMissing(leader.store, missingCopiesOf(leader, sealed))
+  if (sealed.plan.kind === "move") yield* recordOldCopies(leader.store, state, sealed)
   // The repeated step only appends the entry that `requireSameServer` needs.
   if (!(yield* submit(leader, { name: "sealed", planId }))) return
   yield* leader.log.ownBarrier
   if (find() === undefined) return
   yield* requireSameServer(leader.store, serverId)
   yield* submit(leader, { name: "swapped", planId })
-})
-
-/** Records the missing copies of the outputs, and the old copies of a move. */
-const recordCopies = Effect.fnUntraced(function* (leader: Leader, sealed: OpenRewrite) {
-  yield* recordMissing(leader.store, missingCopiesOf(leader, sealed))
-  if (sealed.plan.kind === "move") yield* recordOldCopies(leader.store, leader.log.state, sealed)
 })
 
 /** A join has no worker, so its leader checks the inputs. */

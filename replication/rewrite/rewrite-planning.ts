@@ -150,19 +150,17 @@ const placesShareOf = ({ log: { state }, bucketSet }: Planning): number => {
 const submitPlan = Effect.fnUntraced(function* (planning: Planning, draft: RewriteDraft) {
   const { log, kind, bucketSet, entropy } = planning
   const { parameters } = draft
+  const outputOf = (pieces: ReadonlyArray<RewritePiece>) => ({ segmentId: outputIdOf(entropy.uuid()), pieces })
   const work =
     "joined" in draft
       ? { outputs: [], joined: draft.joined }
-      : { outputs: draft.slices.flatMap((pieces) => outputsFor(planning, pieces)) }
+      : { outputs: draft.slices.flatMap((pieces) => layOut(log.state, pieces).map(outputOf)) }
   const plan: RewritePlan = { kind, createdAtMs: log.nowMs(), bucketSet, parameters, ...work }
   const planId = balancedPlanId(planning, plan, () => entropy.uuid())
   planning.own.set(planId, plan)
   const { result } = yield* log.submit({ kind: "rewrite", step: { name: "planned", planId, plan } })
   return result === "done"
 })
-
-const outputsFor = ({ log, entropy }: Planning, pieces: ReadonlyArray<RewritePiece>): RewritePlan["outputs"] =>
-  layOut(log.state, pieces).map((some) => ({ segmentId: outputIdOf(entropy.uuid()), pieces: some }))
 
 /**
  * Assigns the pieces of a rewrite plan to its output segments. A piece is an offset range of one partition that
@@ -175,10 +173,7 @@ const outputsFor = ({ log, entropy }: Planning, pieces: ReadonlyArray<RewritePie
  * Returns the pieces of each output, sorted by topic id and partition like the runs of a segment. The pieces of one
  * partition keep their order across outputs.
  */
-const layOut = (
-  state: Pick<LogState, "configsOf">,
-  pieces: ReadonlyArray<RewritePiece>
-): ReadonlyArray<ReadonlyArray<RewritePiece>> => {
+const layOut = (state: LogState, pieces: ReadonlyArray<RewritePiece>): ReadonlyArray<ReadonlyArray<RewritePiece>> => {
   const sorted = pieces.toSorted((left, right) => comparePartitions(left, right) || left.baseOffset - right.baseOffset)
   const [topicBytes, partitionBytes] = [new Tally<string>(), new Tally<string>()]
   for (const piece of sorted) {
@@ -196,12 +191,9 @@ const layOut = (
   return [...Map.groupBy(sorted, classOf).values()].flatMap(cutIntoOutputs)
 }
 
-const topicClassOf = (state: Pick<LogState, "configsOf">, topicId: string, bytes: number): string => {
-  const configs = state.configsOf({ type: "topic", name: topicId })
-  const { isCompacted, isDeletedFrom, retentionMs, retentionBytes } = effectiveTopicConfig(
-    configs,
-    state.configsOf(ALL_BROKERS)
-  )
+const topicClassOf = (state: LogState, topicId: string, bytes: number): string => {
+  const [configs, defaults] = [state.configsOf({ type: "topic", name: topicId }), state.configsOf(ALL_BROKERS)]
+  const { isCompacted, isDeletedFrom, retentionMs, retentionBytes } = effectiveTopicConfig(configs, defaults)
   const isAlone = retentionBytes >= 0 || bytes >= rewriteLimits.rewriteOwnOutputBytes
   return isAlone ? topicId : `${isCompacted} ${isDeletedFrom} ${retentionMs}`
 }

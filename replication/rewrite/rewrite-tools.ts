@@ -66,11 +66,7 @@ const canBeRead = ({ quorum, bucketSets, log }: InputSource, bucketSet: string):
 const toFailure = ({ reason, message }: IndexPageUnreadable): RewriteFailed =>
   new RewriteFailed({ reason: reason === "Unavailable" ? "unavailable" : "unfit", message })
 
-const runsWithin = (
-  runs: Pick<PartitionState, "runCount" | "run" | "runIndexOf">,
-  from: number,
-  to: number
-): ReadonlyArray<RunRef> => {
+const runsWithin = (runs: Pick<PartitionState, "runCount" | "run" | "runIndexOf">, from: number, to: number) => {
   const within: Array<RunRef> = []
   for (let index = runs.runIndexOf(from); index < runs.runCount; index++) {
     const run = runs.run(index)

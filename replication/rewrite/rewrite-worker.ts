@@ -38,7 +38,15 @@ import { allocateTarget, makeTurns, waitForProducers } from "./input-reader.ts"
 import { concurrencyOf, rewriteLimits } from "./limits.ts"
 import { type BuiltOutput, OutputBuilder } from "./output-builder.ts"
 import { type RewriteContext } from "./rewrite-context.ts"
-import { AWAITS_KEPT_CODECS, awaitsKeptCodecs, type Cleaner, isStalled, RewriteFailed, unfit } from "./rewrite-kind.ts"
+import {
+  AWAITS_KEPT_CODECS,
+  awaitsKeptCodecs,
+  type Cleaner,
+  isStalled,
+  retryable,
+  RewriteFailed,
+  unfit
+} from "./rewrite-kind.ts"
 import { loadCheckedInputs } from "./stored-runs.ts"
 import { workerAmong, workersOf } from "./work-division.ts"
 import { type RewritePiece } from "#core/log/state/generations.ts"
@@ -174,9 +182,9 @@ const report = Effect.fnUntraced(function* ({ log }: Worker, { planId, plan, wri
   const { result } = yield* log
     .submit({ kind: "rewrite", step: { name: "written", planId, bucket, outputs: written } })
     .pipe(
-      Effect.repeat({ while: (outcome) => outcome.result === "later", times: rewriteLimits.rewriteReportRetriesMax })
+      Effect.repeat({ while: (outcome) => outcome.result === "later", times: rewriteLimits.rewriteReportRetriesMax }),
+      Effect.mapError(retryable)
     )
-    .pipe(Effect.mapError(({ message }) => new RewriteFailed({ reason: "unavailable", message })))
   if (result === "differs") yield* logEvent("rewrite.outputs_differ", { kind: plan.kind, plan: planId, bucket })
 })
 
@@ -195,9 +203,8 @@ const openSlice = Effect.fnUntraced(function* (
   if (clean !== undefined) {
     return Effect.fnUntraced(function* (piece) {
       const target = yield* allocateTarget(piece.inputBytes)
-      return yield* Effect.scoped(
-        Effect.flatMap(tools.read(inputs.get(piece)!), (chunks) => clean(piece, chunks, target))
-      )
+      const read = tools.read(inputs.get(piece)!)
+      return yield* Effect.scoped(Effect.flatMap(read, (chunks) => clean(piece, chunks, target)))
     })
   }
   const groups = outputs.map(({ pieces }) => pieces.flatMap((piece) => inputs.get(piece)!))
@@ -242,13 +249,8 @@ const put = Effect.fnUntraced(function* (
   if (copies.has(name)) return
   yield* waitForProducers(worker, bucket.name)
   yield* worker.takeTurn
-  const copy = putCopy({
-    store: bucket.store,
-    key,
-    chunks,
-    byteLength: written.segmentBytes,
-    counters: new BucketCounters()
-  })
+  const counters = new BucketCounters()
+  const copy = putCopy({ store: bucket.store, key, chunks, byteLength: written.segmentBytes, counters })
   yield* Effect.mapError(
     within(bucket, key, "put", limits.putStuckMs, copy),
     ({ reason, message }) =>

@@ -90,7 +90,8 @@ const start = Effect.fnUntraced(function* (options: RewriterOptions) {
   }
   for (const kind of REWRITE_KINDS) {
     for (const bucketSet of [QUORUM_SET, localSetOf(shared.directory.self.region)]) {
-      yield* startPlanner(log, makePlanner(context, kind, entropy, bucketSet))
+      const planner = makePlanner(context, kind, entropy, bucketSet)
+      yield* runAfterEachStep(log, planner.plan, "rewrite.planning_failed", planner.applied)
     }
     const memoryBytes = context.memoryBytes * (kind === "move" ? rewriteLimits.moveMemoryShare : 1)
     const worker = (options.makeWorker ?? makeWorker)({ ...context, memoryBytes }, kind)
@@ -102,14 +103,6 @@ const start = Effect.fnUntraced(function* (options: RewriterOptions) {
   yield* observe(counters, () => mergeBacklogBytes(log.state, settings.mergeDelayMs, skippedTopics()))
   yield* observeCompaction(compaction)
   yield* watchMoves(context, settings)
-})
-
-const startPlanner = Effect.fnUntraced(function* (log: CommitLog["Service"], planner: Planner) {
-  const stop = log.onApplied(({ effects }) => {
-    for (const effect of effects) if (effect.kind === "rewrite-stepped") planner.applied(effect.step)
-  })
-  yield* Effect.addFinalizer(() => Effect.sync(stop))
-  yield* runAfterEachStep(log, planner.plan, "rewrite.planning_failed")
 })
 
 /** Only garbage collection deletes old copies, so they are checked at its interval, unless a check ran out of time. */
@@ -129,9 +122,15 @@ const watchMoves = Effect.fnUntraced(function* (context: RewriteContext, { freeI
  * Runs `work` after each rewrite step and each index flush in the log, and periodically. After a failure, it pauses
  * before the next execution, even if a step has arrived.
  */
-const runAfterEachStep = Effect.fnUntraced(function* (log: CommitLog["Service"], work: Step, failureEvent: EventName) {
+const runAfterEachStep = Effect.fnUntraced(function* (
+  log: CommitLog["Service"],
+  work: Step,
+  failureEvent: EventName,
+  onStep?: Planner["applied"]
+) {
   const stepped = Latch.makeUnsafe()
   const stop = log.onApplied(({ effects }) => {
+    for (const effect of effects) if (effect.kind === "rewrite-stepped") onStep?.(effect.step)
     if (effects.some(({ kind }) => kind === "rewrite-stepped" || kind === "indexed")) stepped.openUnsafe()
   })
   yield* Effect.addFinalizer(() => Effect.sync(stop))

@@ -11,14 +11,24 @@ import { type DecodedPage, decodeIndexPage } from "#core/log/checkpoint/index-pa
 import { unlessDamaged } from "#core/log/format/entry-bytes.ts"
 import { logLimits } from "#core/log/limits.ts"
 import { generationAt, type GenerationSpan, pageKeyOf, type RewritePiece } from "#core/log/state/generations.ts"
-import { type PartitionState, type RunRef } from "#core/log/state/log-state.ts"
+import { type LogState, type PartitionState, type RunRef } from "#core/log/state/log-state.ts"
 import { readPageRanges } from "#core/log/tail/bulk-pages.ts"
 import { currentPart } from "#core/log/tail/current-pages.ts"
 import { type IndexPage, type IndexPageRange, type MetadataCalls } from "#core/ports/metadata-store.ts"
 import { makeYielder } from "#core/runtime/slices.ts"
 import { rewriteLimits } from "./limits.ts"
-import { RewriteFailed, type RewriteTools, type StoredRun, unfit, type WantedRuns } from "./rewrite-kind.ts"
-import { type PlanPieces } from "#replication/rewrite/compaction/cleaner/pieces.ts"
+import {
+  retryable,
+  type RewriteFailed,
+  type RewriteTools,
+  type StoredRun,
+  unfit,
+  type WantedRuns
+} from "./rewrite-kind.ts"
+import { type OffsetRange } from "../garbage-collection/page-walk.ts"
+import { type RewritePlan, spansOf } from "#core/log/features/rewrites/format.ts"
+import { compactionLimits } from "#core/log/features/rewrites/limits.ts"
+import { groupsWithin } from "#core/model/collections/sized-groups.ts"
 
 export interface PageSource {
   readonly store: Pick<MetadataCalls, "readIndexPages">
@@ -41,21 +51,13 @@ export const loadStoredRuns = Effect.fnUntraced(function* (
   source: PageSource,
   wanted: ReadonlyArray<WantedRuns>
 ): Effect.fn.Return<ReadonlyArray<ReadonlyArray<StoredRun>>, RewriteFailed> {
-  const loads = wanted.map((each): Load => ({
-    wanted: each,
-    runs: [],
-    offset: each.fromOffset,
-    bytes: 0,
-    pages: 0,
-    isBlocked: false
-  }))
+  const start = { bytes: 0, pages: 0, isBlocked: false }
+  const loads = wanted.map((each): Load => ({ ...start, wanted: each, runs: [], offset: each.fromOffset }))
   const yieldAfter = makeYielder(rewriteLimits.rewriteYieldRuns)
   for (let open = loads.filter(wantsMore); open.length > 0; open = open.filter(wantsMore)) {
     const spans = open.map((load) => generationAt(load.wanted.partition, load.offset))
-    const lists = yield* readPageRanges(
-      source.store,
-      open.map((load, index) => nextRangeOf(load, spans[index]!))
-    ).pipe(Effect.mapError(({ message }) => new RewriteFailed({ reason: "unavailable", message })))
+    const ranges = open.map((load, index) => nextRangeOf(load, spans[index]!))
+    const lists = yield* Effect.mapError(readPageRanges(source.store, ranges), retryable)
     for (const [index, load] of open.entries()) {
       const { offset } = load
       const decodedRuns = addPages(load, lists[index]!, spans[index]!)
@@ -142,18 +144,53 @@ export const pieceOf = (
   position: runs.at(-1)!.endPosition
 })
 
-/** Returns the pieces for as many leading runs as `chosen` accepts. */
+/**
+ * Selects a partition's leading runs for one plan of a compaction or a move, and groups them into pieces that each
+ * become one output run. The first run is always accepted.
+ */
 export const piecesWithin = (
-  chosen: PlanPieces,
+  { isDeletedFrom, retentionMs }: { readonly isDeletedFrom: boolean; readonly retentionMs: number },
   { partition, generation }: { readonly partition: PartitionState; readonly generation: number },
   stored: ReadonlyArray<StoredRun>
 ): ReadonlyArray<RewritePiece> => {
-  for (const { run } of stored) if (!chosen.add(run)) break
-  return chosen.ranges.map((range) => {
-    const runs = stored.filter(({ run }) => run.baseOffset >= range.baseOffset && run.nextOffset <= range.nextOffset)
-    return pieceOf(partition, generation, runs)
-  })
+  const { pieceBytes, planBytes, planPieces, planRuns, runSpanShare } = compactionLimits
+  const spanMsMax = (isDeletedFrom && retentionMs >= 0 ? retentionMs : Infinity) * runSpanShare
+  const pieces: Array<Array<StoredRun>> = []
+  // The time range of the last piece ignores runs without timestamps.
+  let last = EMPTY_PIECE
+  let bytes = 0
+  for (const [index, each] of stored.entries()) {
+    bytes += each.run.byteLength
+    if (index > 0 && (index === planRuns || bytes > planBytes)) break
+    last = withRun(last, each.run)
+    if (index === 0 || last.bytes > pieceBytes || last.latestMs - last.earliestMs > spanMsMax) {
+      if (pieces.length === planPieces) break
+      pieces.push([])
+      last = withRun(EMPTY_PIECE, each.run)
+    }
+    pieces.at(-1)!.push(each)
+  }
+  return pieces.map((runs) => pieceOf(partition, generation, runs))
 }
+
+const EMPTY_PIECE = { bytes: 0, earliestMs: Infinity, latestMs: -Infinity }
+
+const withRun = (piece: typeof EMPTY_PIECE, { byteLength, maxTimestampMs }: RunRef): typeof EMPTY_PIECE => ({
+  bytes: piece.bytes + byteLength,
+  earliestMs: maxTimestampMs > 0 ? Math.min(piece.earliestMs, maxTimestampMs) : piece.earliestMs,
+  latestMs: maxTimestampMs > 0 ? Math.max(piece.latestMs, maxTimestampMs) : piece.latestMs
+})
+
+/** Groups the runs into reads of at most `compactionLimits.pieceBytes`. */
+export const inReads = (runs: ReadonlyArray<RunRef>): ReadonlyArray<ReadonlyArray<RunRef>> =>
+  groupsWithin(runs, ({ byteLength }) => byteLength, compactionLimits.pieceBytes)
+
+/** Returns the offsets that the plan reads in each partition that still exists. */
+export const inputRangesOf = (state: LogState, plan: RewritePlan): ReadonlyArray<OffsetRange> =>
+  [...spansOf(plan).values()].flatMap(({ topicId, partition: index, baseOffset, nextOffset }) => {
+    const partition = state.storedTopicById(topicId)?.partitions[index]
+    return partition === undefined ? [] : [{ partition, baseOffset, nextOffset }]
+  })
 
 /** Returns the pieces of a merge, of about `mergeRunBytes` each. A short remainder is added to the previous piece. */
 export const mergePiecesOf = (
@@ -211,10 +248,8 @@ export const loadCheckedInputs = Effect.fnUntraced(function* (
         const where = `offsets ${piece.baseOffset} to ${piece.nextOffset} of ${partition.topic.name}/${piece.partition}`
         return yield* unfit(`the runs at ${where} have changed or are unreadable`)
       }
-      inputs.set(
-        piece,
-        runs.map(({ run }) => run)
-      )
+      const refs = runs.map(({ run }) => run)
+      inputs.set(piece, refs)
     }
   }
   return inputs

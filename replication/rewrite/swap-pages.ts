@@ -41,12 +41,10 @@ export const pagesOfRewrite = (state: LogState, rewrite: OpenRewrite): ReadonlyA
  */
 export const writeVerifiedPages = Effect.fnUntraced(function* (store: Store, pages: ReadonlyArray<IndexPage>) {
   yield* writePages(store, pages)
-  const stored = yield* readPageRanges(
-    store,
-    pages.map(({ topicId, partition, nextOffset }) => {
-      return { topicId, partition, fromOffset: nextOffset - 1, toOffset: nextOffset, pagesMax: 1 }
-    })
-  )
+  const lastOffsets = pages.map(({ topicId, partition, nextOffset }) => {
+    return { topicId, partition, fromOffset: nextOffset - 1, toOffset: nextOffset, pagesMax: 1 }
+  })
+  const stored = yield* readPageRanges(store, lastOffsets)
   return pages.filter(({ page }, index) => {
     const [found] = stored[index]!
     return found === undefined || Buffer.compare(found.page, page) !== 0

@@ -14,8 +14,10 @@ import { membersOf } from "../quorum/expected-buckets.ts"
 import { rewriteLimits } from "./limits.ts"
 import { type RewriteContext } from "./rewrite-context.ts"
 import { type RewritePiece } from "#core/log/state/generations.ts"
+import { Tally } from "#core/model/collections/tally.ts"
 
 type Cluster = Pick<RewriteContext, "directory" | "namePrefixes">
+type LoggedCluster = Cluster & Pick<RewriteContext, "log">
 
 /**
  * Returns the live agents that may rewrite. The candidates are the agents of `region`, or all agents if that region has
@@ -30,7 +32,7 @@ export const rewritersOf = ({ directory, namePrefixes }: Cluster, region?: strin
 }
 
 /** Returns the agents that share the planning and the steps of rewrites. */
-export const leadersOf = (context: Cluster & Pick<RewriteContext, "log">): ReadonlyArray<AgentRecord> => {
+export const leadersOf = (context: LoggedCluster): ReadonlyArray<AgentRecord> => {
   const { holder } = context.log.state
   return agentsNearDatabase(rewritersOf(context, holder?.region), holder)
 }
@@ -46,10 +48,7 @@ export const workersOf = (cluster: Cluster, bucketSet: string, region: string): 
  * Returns the agents that plan for the topics of a bucket set. A local set is planned in its own region, because the
  * planner of a compaction reads keys. A region that is down then makes no plans either.
  */
-export const plannersOf = (
-  context: Cluster & Pick<RewriteContext, "log">,
-  bucketSet: string
-): ReadonlyArray<AgentRecord> => {
+export const plannersOf = (context: LoggedCluster, bucketSet: string): ReadonlyArray<AgentRecord> => {
   const region = regionOfLocalSet(bucketSet)
   return region === undefined
     ? leadersOf(context)
@@ -85,7 +84,7 @@ export const balancedPlanId = (context: RewriteContext, plan: RewritePlan, newId
   // The sequencer gets a plan only when every other agent has one, because producers wait for its thread.
   const sequencer = context.log.state.holder?.session
   const loadOf = ({ session }: AgentRecord): number =>
-    (queued.get(session) ?? 0) + (session === sequencer ? inputBytesOf(plan) : 0)
+    queued.of(session) + (session === sequencer ? inputBytesOf(plan) : 0)
   const candidates = Array.from({ length: rewriteLimits.rewritePlanIdsDrawn }, () => {
     const planId = newId()
     // Squares penalize one long queue more than several short ones. A plan is as slow as its slowest region.
@@ -96,8 +95,8 @@ export const balancedPlanId = (context: RewriteContext, plan: RewritePlan, newId
 }
 
 /** Returns the input bytes that each worker has yet to process, by session. */
-const queuedBytesOf = (context: RewriteContext): ReadonlyMap<string, number> => {
-  const queued = new Map<string, number>()
+const queuedBytesOf = (context: RewriteContext): Tally<string> => {
+  const queued = new Tally<string>()
   const rewritersAt = new Map([...context.buckets].map(([name, { region }]) => [name, rewritersOf(context, region)]))
   for (const { planId, plan, buckets, sealedSeq } of context.log.state.rewrites.open) {
     const set = context.bucketSets.get(plan.bucketSet)
@@ -105,7 +104,7 @@ const queuedBytesOf = (context: RewriteContext): ReadonlyMap<string, number> => 
     const pending = membersOf(set).filter((name) => !buckets.includes(name) && rewritersAt.has(name))
     const workers = new Set(pending.map((name) => workerAmong(rewritersAt.get(name)!, planId, plan).session))
     const bytes = inputBytesOf(plan)
-    for (const session of workers) queued.set(session, (queued.get(session) ?? 0) + bytes)
+    for (const session of workers) queued.add(session, bytes)
   }
   return queued
 }

@@ -5,15 +5,10 @@
  * Each step calls one method of `PassCleaner`. A method that takes batches processes only a slice of them, so that an
  * agent without threads can serve clients in between.
  */
-import {
-  type Aborted,
-  type CleaningRules,
-  KeyMapper,
-  RunCleaner
-} from "#replication/rewrite/compaction/cleaner/cleaner.ts"
-import { KeyMap } from "#replication/rewrite/compaction/cleaner/key-map.ts"
+import { type Aborted, type CleaningRules, KeyMapper, RunCleaner } from "./cleaner/cleaner.ts"
+import { KeyMap } from "./cleaner/key-map.ts"
 import { compactionLimits } from "#core/log/features/rewrites/limits.ts"
-import { UnmarkedRecords, type UnmarkedState } from "#replication/rewrite/compaction/cleaner/unmarked-records.ts"
+import { UnmarkedRecords, type UnmarkedState } from "./cleaner/unmarked-records.ts"
 import { isShared } from "#core/model/memory/buffer-pool.ts"
 import { bytesOf, copyChunks } from "#core/model/memory/copy-bytes.ts"
 import type { StatefulJob } from "#core/model/job.ts"

@@ -5,11 +5,11 @@
  * Invariant: the output of `makeCleaner` depends only on the plan and the records. It reads no config and no clock.
  */
 import { Effect } from "effect"
-import { abortedByProducer, isMarker } from "#replication/rewrite/compaction/cleaner/cleaner.ts"
-import { SEED_BYTES } from "#replication/rewrite/compaction/cleaner/key-map.ts"
+import { abortedByProducer, isMarker } from "./cleaner/cleaner.ts"
+import { SEED_BYTES } from "./cleaner/key-map.ts"
 import { passOf, startOffsetOf } from "#core/log/features/rewrites/compaction-pass.ts"
-import { inReads } from "#replication/rewrite/compaction/cleaner/pieces.ts"
-import { UnmarkedRecords } from "#replication/rewrite/compaction/cleaner/unmarked-records.ts"
+import { inReads } from "../stored-runs.ts"
+import { UnmarkedRecords } from "./cleaner/unmarked-records.ts"
 import { abortSearchOf } from "#core/fetch/aborted-transactions.ts"
 import { piecesOf, type RewritePlan } from "#core/log/features/rewrites/format.ts"
 import { type PartitionState } from "#core/log/state/log-state.ts"
@@ -17,14 +17,7 @@ import { bytesOf } from "#core/model/memory/copy-bytes.ts"
 import { someBatch, walkBatches } from "#core/records/batch-header.ts"
 import { type Entropy } from "#core/ports/entropy.ts"
 import { Metrics } from "#core/telemetry/metrics.ts"
-import {
-  AWAITS_KEPT_CODECS,
-  awaitsKeptCodecs,
-  RewriteFailed,
-  type RewriteKind,
-  type RewriteTools,
-  unfit
-} from "../rewrite-kind.ts"
+import { AWAITS_KEPT_CODECS, awaitsKeptCodecs, type RewriteKind, type RewriteTools, unfit } from "../rewrite-kind.ts"
 import { fillKeyMap, KeyMaps, type Mapping } from "./key-maps.ts"
 import { makePlanner, type PlannerOptions } from "./planner.ts"
 import { type RewritePiece } from "#core/log/state/generations.ts"
@@ -34,25 +27,20 @@ export interface CompactionOptions extends PlannerOptions {
 }
 
 export interface Compaction extends Required<Pick<RewriteKind, "propose" | "cleaner">> {
-  readonly counters: CompactionCounters
+  readonly counters: { bytesCleaned: number; recordsRemoved: number }
   /** Returns the number of partitions whose compaction is failing, among those that this agent plans for. */
   readonly failingCount: () => number
   /** Ends the jobs that hold the cached key maps. */
   readonly dropKeyMaps: Effect.Effect<void>
 }
 
-interface CompactionCounters {
-  bytesCleaned: number
-  recordsRemoved: number
-}
-
 export const makeCompaction = (tools: RewriteTools, options: CompactionOptions): Compaction => {
   const maps = new KeyMaps(() => Buffer.from(options.entropy.uuid(), "hex").subarray(-SEED_BYTES))
   const counters = { bytesCleaned: 0, recordsRemoved: 0 }
-  const parts = { tools, maps, transactions: new PassTransactions(), counters }
+  const transactions = new PassTransactions()
   return {
     ...makePlanner(tools, maps, options),
-    cleaner: (plan) => makeCleaner(parts, plan),
+    cleaner: (plan) => makeCleaner(tools, maps, transactions, counters, plan),
     counters,
     dropKeyMaps: maps.dropWhere(() => true)
   }
@@ -65,15 +53,11 @@ export const observeCompaction = Effect.fnUntraced(function* ({ counters, failin
   yield* metrics.observe("meridian_compaction_failing", () => [{ value: failingCount() }])
 })
 
-interface CleanerParts {
-  readonly tools: RewriteTools
-  readonly maps: KeyMaps
-  readonly transactions: PassTransactions
-  readonly counters: CompactionCounters
-}
-
 const makeCleaner = Effect.fnUntraced(function* (
-  { tools, maps, transactions, counters }: CleanerParts,
+  tools: RewriteTools,
+  maps: KeyMaps,
+  transactions: PassTransactions,
+  counters: Compaction["counters"],
   plan: RewritePlan
 ) {
   const { dirtyOffset, endOffset, keyCount, expiredMs, deleteHorizonMs, markerHorizonMs } = passOf(plan.parameters)
@@ -170,9 +154,7 @@ class PassTransactions {
     let { nextOffset, lastOffsets } = this.#nearest(plan)
     while (nextOffset < baseOffset) {
       for (const runs of inReads(yield* tools.loadRuns(partition, nextOffset, baseOffset))) {
-        if (partition.logStartOffset > Math.max(startOffset, nextOffset)) {
-          return yield* new RewriteFailed({ reason: "unfit", message: "the log start has moved" })
-        }
+        if (partition.logStartOffset > Math.max(startOffset, nextOffset)) return yield* unfit("the log start has moved")
         const unmarked = new UnmarkedRecords()
         unmarked.continueFrom(lastOffsets)
         yield* Effect.scoped(Effect.map(tools.read(runs), (chunks) => addAll(unmarked, chunks)))

@@ -9,13 +9,13 @@
 import { Effect, Exit, Scope, Semaphore } from "effect"
 import { type Aborted, abortedByProducer } from "#replication/rewrite/compaction/cleaner/cleaner.ts"
 import { compactionLimits } from "#core/log/features/rewrites/limits.ts"
-import { inReads } from "#replication/rewrite/compaction/cleaner/pieces.ts"
+import { inReads } from "../stored-runs.ts"
 import { type AbortSearch, abortSearchOf } from "#core/fetch/aborted-transactions.ts"
 import { type PartitionState, type RunRef } from "#core/log/state/log-state.ts"
 import { limits } from "#core/model/limits.ts"
 import { type WorkerLost, Workers } from "#core/ports/workers.ts"
 import { type SummarizedBatches } from "../batch-summary.ts"
-import { failureOfLoss, type RewriteFailed, type RewriteTools, unfit } from "../rewrite-kind.ts"
+import { retryable, type RewriteFailed, type RewriteTools, unfit } from "../rewrite-kind.ts"
 import {
   type CleanerCall,
   cleanerJob,
@@ -119,35 +119,29 @@ export const isFilled = ({ nextOffset, cleaner, partition }: Mapping): boolean =
   Math.max(nextOffset, partition.logStartOffset) >= cleaner.mapped.endOffset
 
 /** Adds records to the map until it is complete, or until about `bytesMax` more bytes have been read. */
-export const fillKeyMap = Effect.fnUntraced(
-  function* (tools: RewriteTools, mapping: Mapping, bytesMax: number) {
-    const { partition, cleaner } = mapping
-    const bytesEnd = mapping.mappedBytes + bytesMax
-    while (!isFilled(mapping) && mapping.mappedBytes < bytesEnd) {
-      const fromOffset = Math.max(mapping.nextOffset, partition.logStartOffset)
-      const search = abortSearchOf(partition, fromOffset)
-      for (const runs of inReads(yield* tools.loadRuns(partition, fromOffset, cleaner.mapped.endOffset))) {
-        if (isFilled(mapping) || mapping.mappedBytes >= bytesEnd) return
-        yield* mapRuns(tools, cleaner, search, runs)
-        for (const { byteLength } of runs) mapping.mappedBytes += byteLength
-        if (fromOffset > mapping.nextOffset) mapping.skippedOffset = fromOffset
-        mapping.nextOffset = runs.at(-1)!.nextOffset
-      }
-    }
-  },
-  (filling, _tools, mapping) => mapping.filling.withPermits(1)(filling)
-)
+export const fillKeyMap = (tools: RewriteTools, mapping: Mapping, bytesMax: number) =>
+  mapping.filling.withPermit(fill(tools, mapping, bytesMax))
 
-const mapRuns = Effect.fnUntraced(function* (
-  tools: RewriteTools,
-  cleaner: CleanerClient,
-  search: AbortSearch,
-  runs: ReadonlyArray<RunRef>
-) {
-  const chunks = yield* tools.read(runs)
-  const aborted = abortedByProducer(yield* tools.findAborted(search, chunks))
-  yield* cleaner.map(chunks, { fromOffset: search.offset, aborted })
-}, Effect.scoped)
+const fill = Effect.fnUntraced(function* (tools: RewriteTools, mapping: Mapping, bytesMax: number) {
+  const { partition, cleaner } = mapping
+  const mapRuns = Effect.fnUntraced(function* (search: AbortSearch, runs: ReadonlyArray<RunRef>) {
+    const chunks = yield* tools.read(runs)
+    const aborted = abortedByProducer(yield* tools.findAborted(search, chunks))
+    yield* cleaner.map(chunks, { fromOffset: search.offset, aborted })
+  }, Effect.scoped)
+  const bytesEnd = mapping.mappedBytes + bytesMax
+  while (!isFilled(mapping) && mapping.mappedBytes < bytesEnd) {
+    const fromOffset = Math.max(mapping.nextOffset, partition.logStartOffset)
+    const search = abortSearchOf(partition, fromOffset)
+    for (const runs of inReads(yield* tools.loadRuns(partition, fromOffset, cleaner.mapped.endOffset))) {
+      if (isFilled(mapping) || mapping.mappedBytes >= bytesEnd) return
+      yield* mapRuns(search, runs)
+      for (const { byteLength } of runs) mapping.mappedBytes += byteLength
+      if (fromOffset > mapping.nextOffset) mapping.skippedOffset = fromOffset
+      mapping.nextOffset = runs.at(-1)!.nextOffset
+    }
+  }
+})
 
 /**
  * The main thread's side of cleaner-job.ts. The job starts with the first call, and ends when its last user has
@@ -230,7 +224,7 @@ class CleanerClient {
     return this.#send({ method, argument }).pipe(
       Effect.mapError((loss) => {
         this.isLost = true
-        return failureOfLoss(loss)
+        return retryable(loss)
       }),
       Effect.flatMap((reply) =>
         "problem" in reply

@@ -17,7 +17,7 @@ import {
   type Pass,
   type Times
 } from "#core/log/features/rewrites/compaction-pass.ts"
-import { inReads, PlanPieces } from "#replication/rewrite/compaction/cleaner/pieces.ts"
+import { inReads, piecesWithin } from "../stored-runs.ts"
 import { effectiveTopicConfig } from "#core/config/topic-config.ts"
 import { firstUnfedOffsetOf } from "#core/log/features/feeds/feed-progress.ts"
 import { type LogState, type PartitionState, type RunRef, type TopicState } from "#core/log/state/log-state.ts"
@@ -37,7 +37,6 @@ import {
   type RewriteTools,
   unfit
 } from "../rewrite-kind.ts"
-import { piecesWithin } from "../stored-runs.ts"
 import { fillKeyMap, isFilled, type KeyMaps, type MappedPass, type Mapping } from "./key-maps.ts"
 import { LargePasses } from "./large-passes.ts"
 import { cleanBytesOf, lastPass, unfinishedPass } from "./progress.ts"
@@ -52,20 +51,23 @@ type TopicSettings = ReturnType<typeof effectiveTopicConfig>
 
 type Tools = RewriteTools & PlannerShare
 
-interface Planner extends PlannerOptions {
-  readonly maps: KeyMaps
-  readonly surveys: WeakMap<PartitionState, Survey>
-  readonly attempts: Map<PartitionState, Attempt>
+const makeState = (maps: KeyMaps, { keysMax }: PlannerOptions) => ({
+  keysMax,
+  maps,
+  surveys: new WeakMap<PartitionState, Survey>(),
+  attempts: new Map<PartitionState, Attempt>(),
   /** The partitions whose compaction waits for `KEPT_CODECS`. */
-  readonly postponed: WeakSet<PartitionState>
+  postponed: new WeakSet<PartitionState>(),
   /** The compaction pass that is allowed to have a large key map. A leader allows only one at a time. */
-  large: Pick<MappedPass, "partition" | "generation"> | undefined
-  readonly largePasses: LargePasses
+  large: undefined as Pick<MappedPass, "partition" | "generation"> | undefined,
+  largePasses: new LargePasses(),
   /** The index of the partition that the planner visits next. */
-  turn: number
+  turn: 0,
   /** After the planner has visited all partitions and found nothing to compact, it pauses until this time. */
-  restUntilMs: number
-}
+  restUntilMs: 0
+})
+
+type Planner = ReturnType<typeof makeState>
 
 /**
  * The last attempt to make a compaction plan for a partition. If the partition's progress has not changed since then,
@@ -89,25 +91,12 @@ const REST_MS_PER_SLICE = 200
  */
 const ATTEMPTS_UNTIL_FAILING = 6
 
-export const makePlanner = (tools: RewriteTools, maps: KeyMaps, { keysMax }: PlannerOptions) => {
+export const makePlanner = (tools: RewriteTools, maps: KeyMaps, options: PlannerOptions) => {
   const planners = new Map<string, Planner>()
-  const makeState = (): Planner => ({
-    keysMax,
-    maps,
-    surveys: new WeakMap(),
-    attempts: new Map(),
-    postponed: new WeakSet(),
-    large: undefined,
-    largePasses: new LargePasses(),
-    turn: 0,
-    restUntilMs: 0
-  })
+  const plannerOf = (bucketSet: string) => planners.getOrInsertComputed(bucketSet, () => makeState(maps, options))
   return {
     propose: (share: PlannerShare) =>
-      Effect.map(
-        propose(planners.getOrInsertComputed(share.bucketSet, makeState), toolsFor(tools, share)),
-        Arr.fromNullishOr
-      ),
+      Effect.map(propose(plannerOf(share.bucketSet), toolsFor(tools, share)), Arr.fromNullishOr),
     failingCount: () =>
       [...planners.values()]
         .flatMap(({ attempts }) => [...attempts.values()])
@@ -228,11 +217,8 @@ const nextPlan = Effect.fnUntraced(function* (
     const { generation, nextOffset, pass } = unfinished
     if (pass.keyCount > compactionLimits.keysSmallMax && !claimLarge(planner, tools, { partition, generation }))
       return undefined
-    return yield* draftPlan(planner, tools, partition, settings, {
-      generation,
-      nextOffset,
-      pass: nextStep(pass, config, times())
-    })
+    const step = { generation, nextOffset, pass: nextStep(pass, config, times()) }
+    return yield* draftPlan(planner, tools, partition, settings, step)
   }
   const last = lastPass(partition)
   const generation = nextGeneration(partition)
@@ -289,7 +275,7 @@ const draftPlan = Effect.fnUntraced(function* (
   planner: Planner,
   tools: RewriteTools,
   partition: PartitionState,
-  { isDeletedFrom, retentionMs }: TopicSettings,
+  settings: TopicSettings,
   { generation, nextOffset, pass }: { readonly generation: number; readonly nextOffset: number; readonly pass: Pass }
 ) {
   const fromOffset = Math.max(nextOffset, partition.logStartOffset)
@@ -306,8 +292,7 @@ const draftPlan = Effect.fnUntraced(function* (
     yield* logEvent("compaction.postponed", { topic: partition.topic.name, partition: partition.partition })
     return undefined
   }
-  const chosen = new PlanPieces(isDeletedFrom && retentionMs >= 0 ? retentionMs : undefined)
-  const pieces = piecesWithin(chosen, { partition, generation }, stored)
+  const pieces = piecesWithin(settings, { partition, generation }, stored)
   return { parameters: parametersOf(pass, partition.logStartOffset), slices: [pieces] } satisfies OutputDraft
 })
 

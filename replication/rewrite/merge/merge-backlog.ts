@@ -5,6 +5,7 @@ import { type LogState, type PartitionState, type TopicState } from "#core/log/s
 import { rewriteLimits } from "../limits.ts"
 import { type RewriteTools, type WantedRuns } from "../rewrite-kind.ts"
 import { ALL_BROKERS } from "#core/log/format/resource.ts"
+import { sumOf } from "#core/model/collections/sum-of.ts"
 
 export const FIRST_GENERATION = 1
 export const SECOND_GENERATION = LAST_MERGE_GENERATION
@@ -60,11 +61,8 @@ export const unmergedBytesOf = (
 /** Returns the bytes that are waiting for their first merge. */
 export const mergeBacklogBytes = (state: LogState, delayMs: number, skipped?: ReadonlySet<TopicState>): number => {
   if (delayMs === 0) return 0
-  let bytes = 0
-  for (const { topic } of mergedTopicsOf(state, delayMs, skipped)) {
-    for (const partition of topic.partitions) bytes += unmergedBytesOf(partition)
-  }
-  return bytes
+  const topics = mergedTopicsOf(state, delayMs, skipped)
+  return sumOf(topics, ({ topic }) => sumOf(topic.partitions, (partition) => unmergedBytesOf(partition)))
 }
 
 /**

@@ -41,44 +41,38 @@ import { Suspects } from "./suspects.ts"
 /** Reads the index pages of one group, and drafts its plans. */
 type Drafting = Effect.Effect<ReadonlyArray<RewriteDraft>, RewriteFailed>
 
-interface Merging {
-  readonly tools: RewriteTools
-  readonly settings: MergeSettings
-  /** Returns the topics that exceed the transfer allowance, if it applies. */
-  readonly skippedTopics: () => ReadonlySet<TopicState> | undefined
-  readonly second: SecondMerge
-  readonly suspects: Suspects
+/** Returns the topics that exceed the transfer allowance, if it applies. */
+type SkippedTopics = () => ReadonlySet<TopicState> | undefined
+
+const makeState = (tools: RewriteTools, settings: MergeSettings, skippedTopics: SkippedTopics) => ({
+  tools,
+  settings,
+  skippedTopics,
+  second: new SecondMerge(tools, settings.mergeDelayMs),
+  suspects: new Suspects(),
   /** For each partition, the monotonic time since which its records below `endOffset` have been waiting. */
-  readonly waiting: WeakMap<PartitionState, { readonly sinceMs: number; readonly endOffset: number }>
+  waiting: new WeakMap<PartitionState, { readonly sinceMs: number; readonly endOffset: number }>(),
   /** The groups that the last scan found due, and that have not been drafted yet. */
-  due: Array<Drafting>
+  due: new Array<Drafting>(),
   /** The average number of bytes that the merged topics have in a recent segment. */
-  segmentBytes: number
+  segmentBytes: 0,
   /**
    * Every step of any rewrite wakes the planner, which is too often to scan the partitions. After a scan that led to no
    * plan, the next scan waits for an index flush, for the outcome of one of this agent's plans, or until `untilMs`.
    */
-  rest: { readonly indexedSeq: number; readonly untilMs: number } | undefined
-}
+  rest: undefined as { readonly indexedSeq: number; readonly untilMs: number } | undefined
+})
+
+type Merging = ReturnType<typeof makeState>
 
 export const makeMergeKind = (
   tools: RewriteTools,
   settings: MergeSettings,
-  skippedTopics: Merging["skippedTopics"] = () => undefined
+  skippedTopics: SkippedTopics = () => undefined
 ): RewriteKind => {
   const planners = new Map<string, Merging>()
-  const makeState = (): Merging => ({
-    tools,
-    settings,
-    skippedTopics,
-    second: new SecondMerge(tools, settings.mergeDelayMs),
-    suspects: new Suspects(),
-    waiting: new WeakMap(),
-    due: [],
-    segmentBytes: 0,
-    rest: undefined
-  })
-  const mergingOf = (bucketSet: string): Merging => planners.getOrInsertComputed(bucketSet, makeState)
+  const mergingOf = (bucketSet: string): Merging =>
+    planners.getOrInsertComputed(bucketSet, () => makeState(tools, settings, skippedTopics))
   return {
     propose: (share) => (settings.mergeDelayMs === 0 ? Effect.succeed([]) : propose(mergingOf(share.bucketSet), share)),
     decided: (plan, outcome) => {
@@ -132,11 +126,8 @@ const scan = Effect.fnUntraced(function* (merging: Merging, share: PlannerShare)
   yield* Effect.yieldNow
   const own = Arr.split(all, rangeCount).filter((_range, index) => isOwn[index])
   const wallMs = tools.nowMs()
-  const mergedTwice = own
-    .flat()
-    .flatMap(({ partition, isMergedTwice }) =>
-      isMergedTwice && !suspects.isPaused(partition, wallMs) ? partition : []
-    )
+  const candidates = own.flat().flatMap(({ partition, isMergedTwice }) => (isMergedTwice ? partition : []))
+  const mergedTwice = candidates.filter((partition) => !suspects.isPaused(partition, wallMs))
   const secondGroups = yield* second.findDue(mergedTwice, { ...sizes, groupMaxOf: (each) => suspects.groupMaxOf(each) })
   const grouping = { ...sizes, readShare: readShareOf(merging, all, tools.state.topics().filter(isInSet)) }
   const firstGroups: Array<FirstMerge> = []
@@ -174,12 +165,7 @@ const readShareOf = (merging: Merging, all: ReadonlyArray<Member>, topics: Reado
 
 const SEGMENTS_SAMPLED = 256
 
-const findFirstMerges = (
-  merging: Merging,
-  range: ReadonlyArray<Member>,
-  grouping: Grouping,
-  nowMs: number
-): ReadonlyArray<FirstMerge> => {
+const findFirstMerges = (merging: Merging, range: ReadonlyArray<Member>, grouping: Grouping, nowMs: number) => {
   const { suspects } = merging
   const members = range.map((member) => ({
     ...member,
@@ -199,14 +185,8 @@ const findFirstMerges = (
 const bytesAwaited = (partitions: number, { sliceBytes }: MergeSizes): number =>
   Math.min(sliceBytes, Math.max(rewriteLimits.mergePlanBytes, partitions * rewriteLimits.mergeRunBytes))
 
-interface ReadyPart {
-  readonly partition: PartitionState
-  readonly bytes: number
-  readonly isOverdue: boolean
-}
-
 /** Returns what the first merge may take from the partition now. */
-const readyPartOf = (merging: Merging, { partition, isCompacted }: Member, nowMs: number): ReadyPart | undefined => {
+const readyPartOf = (merging: Merging, { partition, isCompacted }: Member, nowMs: number) => {
   const { tools, waiting } = merging
   const range = waitingRangeOf(tools, partition, FIRST_GENERATION)
   if (range === undefined) return undefined

@@ -55,15 +55,7 @@ export const allowanceOf = (producedBytesPerSecond: number, { mergeTransferPerce
     ? Infinity
     : (producedBytesPerSecond * mergeTransferPercent) / 100 + rewriteLimits.mergeTransferFloorBytesPerSecond
 
-interface TopicLoad {
-  readonly topic: TopicState
-  readonly retentionMs: number
-  readonly bytesPerSecond: number
-  /** How often a byte of the topic may be merged: never, once or twice. */
-  readonly merges: number
-  /** The share of the topic's bytes that have never been rewritten, from 0 to 1. */
-  readonly unmergedShare: number
-}
+type TopicLoad = ReturnType<typeof loadOf>
 
 /** Returns the topics that would be merged if every bucket had an agent in its region, but exceed the allowance. */
 export const topicsOverAllowance = (
@@ -99,31 +91,26 @@ const rankOf = ({ topic, bytesPerSecond, unmergedShare }: TopicLoad): number =>
 
 const transferOf = ({ bytesPerSecond, merges }: TopicLoad): number => bytesPerSecond * merges
 
-const loadOf = (state: LogState, topic: TopicState, nowMs: number, delayMs: number): TopicLoad => {
+const loadOf = (state: LogState, topic: TopicState, nowMs: number, delayMs: number) => {
   const config = effectiveTopicConfig(topic.configs, state.configsOf(ALL_BROKERS))
   const retentionMs = config.isDeletedFrom && config.retentionMs >= 0 ? config.retentionMs : Infinity
-  let [retained, written, unmerged] = [0, 0, 0]
-  for (const partition of topic.partitions) {
-    retained += partition.sizeBytes
-    written += partition.writtenBytes
-    unmerged += unrewrittenBytesOf(partition)
-  }
+  const retained = sumOf(topic.partitions, ({ sizeBytes }) => sizeBytes)
+  const written = sumOf(topic.partitions, ({ writtenBytes }) => writtenBytes)
   const rateOf = (bytes: number, spanMs: number): number =>
     (1_000 * bytes) / Math.max(spanMs, rewriteLimits.mergeTransferSpanMinMs)
   const ageMs = nowMs - topic.createdAtMs
   // If records are deleted for another reason than their age, the retained bytes understate the rate.
   const hasOtherLimit = config.isDeletedFrom && config.retentionBytes >= 0
-  const bytesPerSecond = Math.max(
-    rateOf(retained, Math.min(ageMs, retentionMs)),
-    hasOtherLimit ? rateOf(written, ageMs) : 0
-  )
+  const retainedRate = rateOf(retained, Math.min(ageMs, retentionMs))
   const delaysMs = [delayMs, delayMs * rewriteLimits.mergePeriodDelays]
   return {
     topic,
     retentionMs: Math.min(retentionMs, rewriteLimits.mergePinningHorizonMs),
-    bytesPerSecond,
+    bytesPerSecond: Math.max(retainedRate, hasOtherLimit ? rateOf(written, ageMs) : 0),
+    /** How often a byte of the topic may be merged: never, once or twice. */
     merges: delaysMs.filter((each) => !isRetainedTooBriefly(retentionMs, each)).length,
-    unmergedShare: retained === 0 ? 0 : unmerged / retained
+    /** The share of the topic's bytes that have never been rewritten, from 0 to 1. */
+    unmergedShare: retained === 0 ? 0 : sumOf(topic.partitions, unrewrittenBytesOf) / retained
   }
 }
 

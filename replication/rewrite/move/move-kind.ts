@@ -8,7 +8,6 @@
 import { Array as Arr, Effect } from "effect"
 import { compactionLimits } from "#core/log/features/rewrites/limits.ts"
 import { parametersOf } from "#core/log/features/rewrites/compaction-pass.ts"
-import { PlanPieces } from "#replication/rewrite/compaction/cleaner/pieces.ts"
 import { effectiveTopicConfig } from "#core/config/topic-config.ts"
 import { spansOf } from "#core/log/features/rewrites/format.ts"
 import {
@@ -124,11 +123,10 @@ const draftGroup = Effect.fnUntraced(function* (
     runsMax: Math.min(compactionLimits.planRuns, rewriteLimits.mergePlanRuns / steps.length)
   }
   const loaded = yield* tools.loadStoredRuns(steps.map((step) => ({ ...step, ...most })))
-  const { isDeletedFrom, retentionMs } = effectiveTopicConfig(topic.configs, tools.state.configsOf(ALL_BROKERS))
+  const config = effectiveTopicConfig(topic.configs, tools.state.configsOf(ALL_BROKERS))
   const pieces = Arr.zip(steps, loaded).flatMap(([{ partition, generation }, runs]) => {
     if (runs.length === 0) suspects.pause(partition, tools.nowMs() + rewriteLimits.rewritePatienceMs)
-    const chosen = new PlanPieces(isDeletedFrom && retentionMs >= 0 ? retentionMs : undefined)
-    return piecesWithin(chosen, { partition, generation }, runs)
+    return piecesWithin(config, { partition, generation }, runs)
   })
   if (pieces.length === 0) return undefined
   return { parameters: steps[0]!.parameters, slices: [pieces] } satisfies OutputDraft

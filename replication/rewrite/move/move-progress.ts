@@ -3,7 +3,6 @@ import { type LogState, type TopicState } from "#core/log/state/log-state.ts"
 import { bytesOfRanges } from "#core/log/features/placement/misplaced-ranges.ts"
 import { type TopicMove } from "#core/log/features/placement/topic-moves.ts"
 import { bucketSetOfTopic, placementOf, placementText } from "#core/model/topic-placement.ts"
-import { type Uuid } from "#core/model/uuid.ts"
 
 /**
  * `copying`: some records are not in the bucket set of the topic's placement yet.
@@ -12,20 +11,7 @@ import { type Uuid } from "#core/model/uuid.ts"
  */
 export const MOVE_PHASES = ["copying", "paused", "cleaning"] as const
 
-export interface MoveProgress {
-  readonly topic: string
-  readonly topicId: Uuid
-  readonly isDeleted: boolean
-  /** The topic's current placement, such as `local:eu-west-1`. */
-  readonly placement: string
-  /** The bucket sets that may hold records or old copies. */
-  readonly fromSets: ReadonlyArray<string>
-  readonly phase: (typeof MOVE_PHASES)[number]
-  readonly startedAtMs: number
-  /** The bytes that are not in place yet. The total shrinks if records are deleted before they are moved. */
-  readonly remainingBytes: number
-  readonly totalBytes: number
-}
+export type MoveProgress = Readonly<ReturnType<typeof progressOf>>
 
 /** Returns the moves that have not ended, by topic name. It visits only the partitions that are being copied. */
 export const movesOf = (state: LogState): ReadonlyArray<MoveProgress> =>
@@ -40,23 +26,27 @@ export const sharedBytesOf = (state: LogState): number =>
     .filter(({ sources }) => sources.length === 0)
     .reduce((bytes, move) => bytes + progressOf(state, move).remainingBytes, 0)
 
-const progressOf = (state: LogState, move: TopicMove): MoveProgress => {
+const progressOf = (state: LogState, move: TopicMove) => {
   const { topicId, sources, startedAtMs, copiedBytes, misplaced } = move
   const topic = state.storedTopicById(topicId)!
   const remainingBytes = misplaced.values().reduce((bytes, ranges) => bytes + bytesOfRanges(ranges), 0)
   const isDeleted = state.keptTopics.has(topicId)
   const unfinished = isDeleted ? "paused" : "copying"
+  const phase = misplaced.size === 0 ? "cleaning" : unfinished
   return {
     topic: topic.name,
     topicId,
     isDeleted,
+    /** The topic's current placement, such as `local:eu-west-1`. */
     placement: placementText(placementOf(topic.configs)),
+    /** The bucket sets that may hold records or old copies. */
     fromSets: sources,
-    phase: misplaced.size === 0 ? "cleaning" : unfinished,
+    phase,
     startedAtMs,
+    /** The bytes that are not in place yet. The total shrinks if records are deleted before they are moved. */
     remainingBytes,
     totalBytes: remainingBytes + copiedBytes
-  }
+  } as const
 }
 
 /**

@@ -20,16 +20,19 @@ import { listResidentSegments } from "#core/log/tail/resident-segments.ts"
 import { limits } from "#core/model/limits.ts"
 import { isOwner } from "#core/model/rendezvous.ts"
 import { type Uuid } from "#core/model/uuid.ts"
-import { type MetadataError } from "#core/ports/metadata-store.ts"
-import { type Bucket, type ObjectStoreError } from "#core/ports/object-store.ts"
+import { type Bucket } from "#core/ports/object-store.ts"
 import { monotonicMs } from "#core/runtime/monotonic.ts"
-import { type SegmentRun } from "#core/segment/segment-format.ts"
 import { segmentKey } from "#core/segment/segment-key.ts"
 import { effectiveTopicConfig } from "#core/config/topic-config.ts"
 import { ALL_BROKERS } from "#core/log/format/resource.ts"
 import { type LogState, type PartitionState, type RunRef } from "#core/log/state/log-state.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
-import { decodeList, garbageSetOf, listReader } from "#replication/garbage-collection/garbage-lists.ts"
+import {
+  decodeList,
+  garbageSetOf,
+  listReader,
+  readFirstPeriodMs
+} from "#replication/garbage-collection/garbage-lists.ts"
 import { type TimeRange } from "#replication/garbage-collection/time-range.ts"
 import { allBucketsOf } from "#replication/quorum/expected-buckets.ts"
 import { readFooter } from "#replication/copies/any-copy.ts"
@@ -67,7 +70,8 @@ const isClean = Effect.fnUntraced(function* (context: RewriteContext, move: Topi
   let checkedMs = search.fromMs
   while (checkedMs < endMs) {
     if ((yield* monotonicMs) > turnEndMs) return false
-    const fromMs = yield* findFirstPeriod(search, { fromMs: checkedMs, beforeMs: endMs })
+    const rest = { fromMs: checkedMs, beforeMs: endMs }
+    const fromMs = Math.min(endMs, yield* readFirstPeriodMs({ store, shard: 0 }, listNamesOf(bucketSet), rest))
     const range = { fromMs, beforeMs: Math.min(fromMs + rewriteLimits.moveCheckedRangeMs, endMs) }
     checkedMs = fromMs === endMs ? endMs : yield* findFirstCopy(search, range)
     yield* store.noteProgress({ name, value: checkedMs })
@@ -77,14 +81,6 @@ const isClean = Effect.fnUntraced(function* (context: RewriteContext, move: Topi
 })
 
 const listNamesOf = (bucketSet: string): ReadonlyArray<string> => [bucketSet, garbageSetOf(bucketSet)]
-
-/** Returns the first period of the range that has any segment, or the end of the range. */
-const findFirstPeriod = Effect.fnUntraced(function* ({ store, bucketSet }: Search, range: TimeRange) {
-  const firsts = yield* Effect.forEach(listNamesOf(bucketSet), (name) =>
-    listReader(store, { ...range, shard: 0, bucketSet: name, listsPerRead: 1 })
-  )
-  return Math.min(range.beforeMs, ...firsts.flat().map(({ periodMs }) => periodMs))
-})
 
 /** Returns the first period of the range that may have an old copy, or the end of the range. */
 const findFirstCopy = Effect.fnUntraced(function* (search: Search, { fromMs, beforeMs }: TimeRange) {
@@ -110,14 +106,7 @@ const mayHoldCopy = Effect.fnUntraced(function* (search: Search, segments: Reado
 })
 
 /** The search for one topic's old copies in one bucket set. The time range has the segments that may still hold some. */
-interface Search extends Pick<RewriteContext, "store">, TimeRange {
-  readonly topicId: Uuid
-  readonly bucketSet: string
-  /** The set's buckets, starting with those in this region. */
-  readonly buckets: ReadonlyArray<Bucket>
-  /** The row of the `progress` table with the time up to which the old copies are known to be deleted. */
-  readonly progressName: string
-}
+type Search = NonNullable<Effect.Success<ReturnType<typeof openSearch>>>
 
 /** Returns copies of this leader's moves whose records are all in place. */
 const ownCopiedMoves = (context: RewriteContext): ReadonlyArray<TopicMove> => {
@@ -129,11 +118,8 @@ const ownCopiedMoves = (context: RewriteContext): ReadonlyArray<TopicMove> => {
 }
 
 /** Returns undefined if the set's region has been evacuated or removed, so that its buckets have left the cluster. */
-const openSearch = Effect.fnUntraced(function* (
-  context: RewriteContext,
-  { topicId, changedSeq, changedAtMs }: TopicMove,
-  bucketSet: string
-): Effect.fn.Return<Search | undefined, MetadataError> {
+const openSearch = Effect.fnUntraced(function* (context: RewriteContext, move: TopicMove, bucketSet: string) {
+  const { topicId, changedSeq, changedAtMs } = move
   const { store, log, directory } = context
   const set = context.bucketSets.get(bucketSet)
   if (set === undefined) return undefined
@@ -144,6 +130,7 @@ const openSearch = Effect.fnUntraced(function* (
   // A segment's creation time can differ from the log's time at its commit by up to the orphan horizon.
   const firstMs = (log.state.storedTopicById(topicId)?.createdAtMs ?? 0) - limits.orphanHorizonMs
   const beforeMs = periodOf(changedAtMs + limits.orphanHorizonMs) + limits.segmentListPeriodMs
+  // This row of the `progress` table has the time up to which the old copies are known to be deleted.
   const progressName = `move/${topicId}/${changedSeq}/${bucketSet}`
   const fromMs = periodOf(Math.max(firstMs, yield* store.progress(progressName)))
   return { store, topicId, bucketSet, buckets, progressName, fromMs, beforeMs }
@@ -153,19 +140,13 @@ const openSearch = Effect.fnUntraced(function* (
  * Reads only the footers, because the records before them may be pinned to another region. The result is undefined for
  * a segment that has no valid footer, or is too slow.
  */
-const readFooters = (
-  { bucketSet, buckets }: Search,
-  segments: ReadonlyArray<ListedSegment>
-): Effect.Effect<ReadonlyArray<ReadonlyArray<SegmentRun> | undefined>, ObjectStoreError> =>
-  Effect.forEach(
-    segments,
-    (segment) =>
-      readFooter(buckets, segmentKey({ ...segment, bucketSet })).pipe(
-        Effect.timeoutOption(rewriteLimits.moveCheckTurnMs),
-        Effect.map(Option.getOrUndefined)
-      ),
-    { concurrency: "unbounded" }
+const readFooters = ({ bucketSet, buckets }: Search, segments: ReadonlyArray<ListedSegment>) => {
+  const reads = segments.map((segment) => readFooter(buckets, segmentKey({ ...segment, bucketSet })))
+  const timely = reads.map((read) =>
+    Effect.map(Effect.timeoutOption(read, rewriteLimits.moveCheckTurnMs), Option.getOrUndefined)
   )
+  return Effect.all(timely, { concurrency: "unbounded" })
+}
 
 /** Segments with old copies, and the partitions of other topics that were written to them. */
 interface SharedSegments {
@@ -277,11 +258,7 @@ const addRun = (walk: Walk, run: RunRef, segmentIds: ReadonlySet<Uuid>): void =>
   const { partition, position: basePosition } = walk
   walk.position += run.byteLength
   if (!segmentIds.has(run.segment.segmentId) || run.maxTimestampMs <= walk.expiringMs) return
-  const first = {
-    topicId: partition.topic.topicId,
-    partition: partition.partition,
-    baseOffset: run.baseOffset,
-    basePosition
-  }
+  const { topicId } = partition.topic
+  const first = { topicId, partition: partition.partition, baseOffset: run.baseOffset, basePosition }
   walk.found = { ...(walk.found ?? first), nextOffset: run.nextOffset, nextPosition: walk.position }
 }

@@ -11,15 +11,14 @@
 import { Effect } from "effect"
 import { chunksOf } from "effect/Array"
 import { encodeIndexPage } from "#core/log/checkpoint/index-page.ts"
-import { spansOf } from "#core/log/features/rewrites/format.ts"
 import { oldCopyPageKeysOf } from "#core/log/state/generations.ts"
 import { type LogState, type PartitionState, type RunRef } from "#core/log/state/log-state.ts"
 import { type OpenRewrite } from "#core/log/features/rewrites/rewrites.ts"
 import { deletePagesBefore, readPageRanges, writePages } from "#core/log/tail/bulk-pages.ts"
 import { isLocalSet } from "#core/model/topic-placement.ts"
 import { type IndexPage, type MetadataError, type MetadataStore } from "#core/ports/metadata-store.ts"
-import { walkPages } from "#replication/garbage-collection/page-walk.ts"
-import { decodeIfValid } from "../stored-runs.ts"
+import { runsOfPage, walkPages } from "#replication/garbage-collection/page-walk.ts"
+import { decodeIfValid, inputRangesOf } from "../stored-runs.ts"
 import { type OffsetRange, type TopicPartition } from "#core/log/format/partition.ts"
 import { type MoveVersion } from "#core/log/features/placement/topic-moves.ts"
 
@@ -35,18 +34,15 @@ export const recordOldCopies = Effect.fnUntraced(function* (
   { planId, plan }: OpenRewrite
 ): Effect.fn.Return<void, MetadataError> {
   if (!isLocalSet(plan.bucketSet)) return
-  const inputs = [...spansOf(plan).values()].flatMap((span) => {
-    const partition = state.storedTopicById(span.topicId)?.partitions[span.partition]
-    return partition === undefined ? [] : [{ ...span, partition, span, runs: [] as Array<RunRef> }]
-  })
+  const inputs = inputRangesOf(state, plan).map((range) => ({ ...range, runs: new Array<RunRef>() }))
   const walk = walkPages({ store, state }, inputs, { take: (runs, input) => void input.runs.push(...runs) })
   // A damaged page must not prevent the swap that replaces it.
   yield* Effect.catchTag(walk, "IndexUnreadable", () => Effect.void)
   // If another leader has swapped the plan, the walk may have read its outputs.
   if (!state.rewrites.open.some((rewrite) => rewrite.planId === planId)) return
-  const moved = inputs.flatMap(({ partition, span, runs }) => {
+  const moved = inputs.flatMap(({ partition, runs }) => {
     const live = runs.filter(({ nextOffset }) => nextOffset > partition.logStartOffset)
-    const keys = oldCopyPageKeysOf(span.topicId, span.partition)
+    const keys = oldCopyPageKeysOf(partition.topic.topicId, partition.partition)
     return live.some(({ segment }) => segment.bucketSet !== plan.bucketSet) ? [{ keys, runs: live }] : []
   })
   for (const some of chunksOf(moved, PARTITIONS_AT_ONCE)) yield* storeRuns(store, some)
@@ -88,29 +84,20 @@ const removeRuns = Effect.fnUntraced(function* (
 ): Effect.fn.Return<void, MetadataError> {
   const edges = [baseOffset, nextOffset - 1].map((at) => ({ ...key, fromOffset: at, toOffset: at + 1, pagesMax: 1 }))
   const [first = [], last = []] = yield* readPageRanges(store, edges)
-  const before = first.flatMap(runsOf).filter((run) => run.nextOffset <= baseOffset)
-  const after = last.flatMap(runsOf).filter((run) => run.baseOffset >= nextOffset)
+  const before = first.flatMap(runsOfPage).filter((run) => run.nextOffset <= baseOffset)
+  const after = last.flatMap(runsOfPage).filter((run) => run.baseOffset >= nextOffset)
   yield* store.cutIndexPages({ ...key, offset: baseOffset, toOffset: nextOffset })
   yield* writePages(store, [...pagesOf(key, before), ...pagesOf(key, after)])
 })
 
-/** A damaged page has no runs. */
-const runsOf = (page: IndexPage): ReadonlyArray<RunRef> => {
-  const runs = decodeIfValid(page)?.runs
-  return runs === undefined ? [] : Array.from({ length: runs.runCount }, (_, index) => runs.run(index))
-}
-
 /** `overlaps` has the first page under each key that overlaps the runs. */
-const chooseKey = (
-  { keys, runs }: MovedRuns,
-  overlaps: ReadonlyArray<IndexPage | undefined>
-): { readonly key: TopicPartition; readonly isInUse: boolean } => {
+const chooseKey = ({ keys, runs }: MovedRuns, overlaps: ReadonlyArray<IndexPage | undefined>) => {
   // An earlier attempt at the same plan may have written some of the pages.
   const isOwn = (stored: IndexPage | undefined): boolean =>
     stored !== undefined && pagesOf(stored, runs).some(({ page }) => Buffer.compare(page, stored.page) === 0)
   // If retention has removed runs since that attempt, its pages have other bounds, and must be replaced.
   const isOutdated = (stored: IndexPage | undefined): boolean => {
-    const all = stored === undefined ? [] : runsOf(stored)
+    const all = stored === undefined ? [] : runsOfPage(stored)
     const { segment, baseOffset } = runs[0]!
     return all.some((run) => run.baseOffset === baseOffset && run.segment.segmentId === segment.segmentId)
   }
@@ -140,13 +127,10 @@ export const readOldRuns = Effect.fnUntraced(function* (
 ): Effect.fn.Return<ReadonlyArray<RunRef>, MetadataError> {
   // Every page has an offset, so this limit omits none. The first page of a result may end before the range.
   const range = { fromOffset: baseOffset, toOffset: nextOffset, pagesMax: nextOffset - baseOffset + 1 }
-  const lists = yield* readPageRanges(
-    store,
-    oldCopyPageKeysOf(topic.topicId, partition).map((key) => ({ ...key, ...range }))
-  )
-  return lists
+  const ranges = oldCopyPageKeysOf(topic.topicId, partition).map((key) => ({ ...key, ...range }))
+  return (yield* readPageRanges(store, ranges))
     .flat()
-    .flatMap(runsOf)
+    .flatMap(runsOfPage)
     .filter((run) => run.baseOffset >= baseOffset && run.nextOffset <= nextOffset)
     .sort(
       (left, right) =>
