@@ -46,6 +46,8 @@ import { type RestoredOffsets, type RestoreParts, restoreRuns } from "./restore-
 import { examineOpenPlans, findSavingPlans, savingRefusal } from "./saving-plans.ts"
 import { commandBytesMax, entryBytesMaxOf } from "#core/log/format/command.ts"
 import { type AbandonRegion } from "#core/log/features/risks/feature.ts"
+import { sumOf } from "#core/model/collections/sum-of.ts"
+import { type SegmentAddress } from "#core/segment/segment-key.ts"
 
 export interface AbandonParts extends RestoreParts {
   readonly topology: Pick<Topology, "regions">
@@ -65,30 +67,28 @@ export const abandonRegion = Effect.fnUntraced(function* (
   { region, isDryRun }: { readonly region: string; readonly isDryRun: boolean }
 ): Effect.fn.Return<AbandonResponse, CommandRefused> {
   const { log } = parts
+  const { self } = parts.directory
   // The search reads the whole index, and an agent group does no work for the cluster.
-  if (!isProduction(parts.directory.self)) {
+  if (!isProduction(self)) {
     return yield* invalid("an agent group cannot abandon a region: send the command to a production agent")
   }
   let restored: ReadonlyArray<RestoredOffsets> = []
   const untilMs = (yield* monotonicMs) + bucketLimits.oldCopiesVerifiedMs
-  const verification = isDryRun
-    ? { region: parts.directory.self.region, untilMs, skipped: new Set<string>() }
-    : undefined
+  const verification = isDryRun ? { region: self.region, untilMs, skipped: new Set<string>() } : undefined
   const partlyUsable = new Set<Uuid>()
   for (let attempt = 1; attempt <= bucketLimits.abandonAttemptsMax; attempt++) {
     if (attempt > 1) yield* Effect.sleep(bucketLimits.abandonRetryMs)
     yield* Effect.mapError(log.barrier, unavailable)
     const finding = yield* findLoss(parts, region, { hasRestored: restored.length > 0, partlyUsable, verification })
     if (finding === "changed") continue
-    if (isDryRun) return responseOf(log.state, region, { ...finding, restored: predictionOf(finding.restorable) })
+    if (isDryRun) return responseOf(log.state, finding, predictionOf(finding.restorable))
     const { command, loss, restorable } = finding
     if (restorable.size > 0) {
       yield* refuseWithDeletedTopics(log.state, restorable)
       restored = [...restored, ...(yield* restoreRuns(parts, loss, restorable))]
       continue
     }
-    const done = { ...finding, command: undefined, restored }
-    if (command === undefined) return responseOf(log.state, region, done)
+    if (command === undefined) return responseOf(log.state, finding, restored)
     const { result } = yield* Effect.mapError(log.submit(command), unavailable)
     if (result === "changed") continue
     if (result === "full") return yield* invalid(TOO_MANY)
@@ -96,7 +96,7 @@ export const abandonRegion = Effect.fnUntraced(function* (
     const asyncSegments = segmentIds.length - (command.localIdCount ?? 0)
     yield* logEvent("region.abandoned", { region, asyncSegments, topics: topics.length })
     yield* Effect.mapError(log.barrier, unavailable)
-    return responseOf(log.state, region, done)
+    return responseOf(log.state, { ...finding, command: undefined }, restored)
   }
   const why = restored.length > 0 ? "records were restored, and more may remain" : `the data of ${region} kept changing`
   return yield* unavailable(`${why}, so the command has not finished: try again`)
@@ -153,13 +153,11 @@ const findLostLocalIds = Effect.fnUntraced(function* (
   if (contents.oldestLocalMs === Infinity) return []
   const { store, log } = parts
   const { state } = log
-  const reported = yield* readReportedIds(
-    store,
-    (segment) =>
-      segment.bucketSet === localSetOf(region) &&
-      segment.createdAtMs >= contents.oldestLocalMs &&
-      !state.abandoned.has(segment)
-  ).pipe(Effect.mapError(unavailable))
+  const isSuspect = (segment: SegmentAddress): boolean =>
+    segment.bucketSet === localSetOf(region) &&
+    segment.createdAtMs >= contents.oldestLocalMs &&
+    !state.abandoned.has(segment)
+  const reported = yield* Effect.mapError(readReportedIds(store, isSuspect), unavailable)
   if (reported.size === 0) return []
   const live = yield* Effect.mapError(findLiveSegments({ store, state }, reported), unavailable)
   // The verification reads whole segments, and pinned records must not leave their region.
@@ -259,40 +257,28 @@ const predictionOf = (restorable: Restorable): ReadonlyArray<RestoredOffsets> =>
 
 const responseOf = (
   state: LogState,
-  region: string,
-  {
-    command,
-    keptSegments,
-    loss,
-    restorable,
-    restored: counts
-  }: Finding & { readonly restored: ReadonlyArray<RestoredOffsets> }
+  { command, keptSegments, loss, restorable }: Finding,
+  counts: ReadonlyArray<RestoredOffsets>
 ): AbandonResponse => {
+  const { region } = loss
   const recorded = state.abandoned.all.filter((each) => each.region === region).map((each) => lossOf(state, each))
   const pending = command === undefined ? [] : [{ ...lossOf(state, command.abandonment), abandonedAtMs: null }]
-  const restored = Array.from(
-    Map.groupBy(counts, ({ name }) => name),
-    ([name, partitions]) => ({
-      name,
-      offsetCount: partitions.reduce((sum, { offsetCount }) => sum + offsetCount, 0)
-    })
-  ).filter(({ offsetCount }) => offsetCount > 0)
+  const losses = [...recorded, ...pending]
+  const restored = [...Map.groupBy(counts, ({ name }) => name)]
+    .map(([name, partitions]) => ({ name, offsetCount: sumOf(partitions, ({ offsetCount }) => offsetCount) }))
+    .filter(({ offsetCount }) => offsetCount > 0)
   const unverifiedOldCopies = [...(loss.verification?.skipped ?? [])]
-  const moved = [...recorded, ...pending]
-    .flatMap(({ topics }) => topics)
-    .filter(
-      (topic) =>
-        loss.partlyUsable.has(topic.topicId) ||
-        (mayHaveOldCopies(state, region, topic) && !restored.some(({ name }) => name === topic.name))
-    )
-    .map(({ name }) => name)
+  const hasUnusable = (topic: ReportedLoss["topics"][0]): boolean =>
+    loss.partlyUsable.has(topic.topicId) ||
+    (mayHaveOldCopies(state, region, topic) && !restored.some(({ name }) => name === topic.name))
+  const moved = losses.flatMap(({ topics }) => topics.filter(hasUnusable)).map(({ name }) => name)
   const deletedTopics = deletedTopicsOf(state, restorable)
   const pinnedTopics = pinnedTopicsOf(state, region)
   const pinnedMirrorTopics = pinnedTopics.filter((name) => isMirrored(state.topicByName(name)))
-  const mirrors = mirrorsWith(state, [...recorded, ...pending])
+  const mirrors = mirrorsWith(state, losses)
   return {
     region,
-    losses: [...recorded, ...pending],
+    losses,
     keptSegments,
     isResponding: loss.isResponding,
     restored,
@@ -316,11 +302,7 @@ const mirrorsWith = (state: LogState, losses: ReadonlyArray<ReportedLoss>): NonN
 }
 
 /** Returns whether a move that has not ended may have brought some of the lost records from another bucket set. */
-const mayHaveOldCopies = (
-  state: LogState,
-  region: string,
-  { topicId, ranges }: ReportedLoss["topics"][number]
-): boolean =>
+const mayHaveOldCopies = (state: LogState, region: string, { topicId, ranges }: ReportedLoss["topics"][0]): boolean =>
   state.moves.get(topicId)?.sources.some((set) => set !== localSetOf(region)) === true &&
   ranges.some(
     ({ partition, firstOffset }) =>

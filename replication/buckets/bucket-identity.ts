@@ -31,6 +31,7 @@ import { type MetadataError, type MetadataStore } from "#core/ports/metadata-sto
 import { definiteError, type ObjectStore, type ObjectStoreError } from "#core/ports/object-store.ts"
 import { parseSegmentKey, SEGMENTS_PREFIX } from "#core/segment/segment-key.ts"
 import { within } from "#replication/quorum/timeouts.ts"
+import { readFirstPeriodMs } from "#replication/garbage-collection/garbage-lists.ts"
 import { type Incarnation } from "./incarnation.ts"
 
 /** This key cannot collide with a segment's key, or with a directory in one. */
@@ -119,12 +120,14 @@ export const clusterOf = Effect.fnUntraced(function* (
 ): Effect.fn.Return<Cluster, MetadataError> {
   const firstMs = new Map<string, number>()
   for (const inspection of inspections) {
-    const address =
-      inspection.kind === "unmarked" && inspection.segment !== undefined
-        ? parseSegmentKey(inspection.segment)
-        : undefined
+    const address = inspection.kind === "unmarked" ? parseSegmentKey(inspection.segment ?? "") : undefined
     if (address === undefined || firstMs.has(address.bucketSet)) continue
-    firstMs.set(address.bucketSet, yield* readOldestSegmentMs({ store, state }, address.bucketSet))
+    // The log state is read before the segment lists, because segments move from the log state to the lists.
+    const { segments } = yield* listResidentSegments(state)
+    const listedMs = yield* readFirstPeriodMs({ store, shard: state.shard }, [address.bucketSet])
+    const residents = segments.values().filter(({ bucketSet }) => bucketSet === address.bucketSet)
+    const oldestMs = residents.reduce((ms, { createdAtMs }) => Math.min(ms, createdAtMs), listedMs)
+    firstMs.set(address.bucketSet, oldestMs)
   }
   return {
     clusterId,
@@ -136,23 +139,6 @@ export const clusterOf = Effect.fnUntraced(function* (
       return address === undefined || address.createdAtMs >= firstMs.get(address.bucketSet)! - limits.orphanHorizonMs
     }
   }
-})
-
-/**
- * Returns the creation time of the oldest segment of the bucket set that the metadata log lists. The function reads the
- * log state before the segment lists, because segments move from the log state to the lists.
- */
-const readOldestSegmentMs = Effect.fnUntraced(function* (
-  { store, state }: { readonly store: MetadataStore["Service"]; readonly state: MutableLogState },
-  bucketSet: string
-): Effect.fn.Return<number, MetadataError> {
-  let oldestMs = Infinity
-  for (const segment of (yield* listResidentSegments(state)).segments.values()) {
-    if (segment.bucketSet === bucketSet) oldestMs = Math.min(oldestMs, segment.createdAtMs)
-  }
-  const query = { shard: state.shard, bucketSet, fromMs: 0, beforeMs: Number.MAX_SAFE_INTEGER, limit: 1 }
-  const [list] = yield* store.segmentLists(query)
-  return Math.min(oldestMs, list?.periodMs ?? Infinity)
 })
 
 /** Whether the log refers to any segment, which it does if any stored partition has records. */

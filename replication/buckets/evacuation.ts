@@ -78,19 +78,12 @@ export const readEvacuationProgress = Effect.fnUntraced(function* (
       waitMs = Math.max(waitMs, newMs > 0 ? checkedToMs - newMs : checkedToMs + CHECKED_AFTER_MS - place.nowMs)
     }
   }
-  if (!(yield* isArchiveCopied(member, store, place.log.state)))
+  const { archive } = place.log.state
+  const hasArchive = archive.key !== undefined && member.sets.includes(QUORUM_SET)
+  if (hasArchive && (yield* store.progress(copiedNoteOf(archive.timeline))) < member.sinceMs)
     for (const bucket of bucketSets.get(QUORUM_SET)!.buckets) unchecked.add(bucket)
   return { unchecked: [...unchecked], waitMs, copiesMissing: yield* countMissingCopies(store, staying) }
 })
-
-const isArchiveCopied = (
-  { sets, sinceMs }: BucketMember,
-  store: MetadataStore["Service"],
-  { archive }: Pick<LogState, "archive">
-): Effect.Effect<boolean, MetadataError> =>
-  archive.key === undefined || !sets.includes(QUORUM_SET)
-    ? Effect.succeed(true)
-    : Effect.map(store.progress(copiedNoteOf(archive.timeline)), (copiedMs) => copiedMs >= sinceMs)
 
 /** The age at which the scrub checks the segments of a period. */
 const CHECKED_AFTER_MS = limits.orphanHorizonMs + 2 * scrubLimits.orphanGraceMs

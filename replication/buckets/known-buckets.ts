@@ -61,14 +61,12 @@ export class KnownBuckets {
     for (const why of movesWarnings(this.#last?.topology ?? topology, topology)) {
       yield* logEvent("topology.durability_reduced", { why })
     }
-    yield* Effect.acquireRelease(
-      Effect.sync(() => (this.#run = { log, topology, completeBuckets, bucketSets })),
-      () =>
-        Effect.sync(() => {
-          this.#last = this.#needed()
-          this.#run = undefined
-        })
-    )
+    const detach = Effect.sync(() => {
+      this.#last = this.#needed()
+      this.#run = undefined
+    })
+    const observe = Effect.sync(() => (this.#run = { log, topology, completeBuckets, bucketSets }))
+    yield* Effect.acquireRelease(observe, () => detach)
     const why = this.lackedByOwn()
     if (why !== undefined) yield* logEvent("topology.bucket_missing", { why })
   })

@@ -50,21 +50,14 @@ interface Search {
   oldestLocalMs: number
 }
 
+const NOTHING_FOUND = { rangeCount: 0, isJoined: false, newestLocalMs: -1, oldestLocalMs: Infinity }
+
 /** The returned effect may be run again. It then searches only the runs that have been committed since. */
 export const listLostOffsets = (
   source: IndexSource,
   isLost: IsLost,
   gapsOf?: GapsOf
-): Effect.Effect<LossList, WalkError> =>
-  searchToEnd(source, {
-    isLost,
-    gapsOf,
-    cursors: new Map(),
-    rangeCount: 0,
-    isJoined: false,
-    newestLocalMs: -1,
-    oldestLocalMs: Infinity
-  })
+): Effect.Effect<LossList, WalkError> => searchToEnd(source, { ...NOTHING_FOUND, isLost, gapsOf, cursors: new Map() })
 
 /** Returns the segments with these ids that hold live records. */
 export const findLiveSegments = Effect.fnUntraced(function* (
@@ -95,8 +88,9 @@ const searchToEnd = Effect.fnUntraced(function* (
       else for (let index = 0; index < partition.runCount; index++) addRun(search, cursor, partition.run(index))
       yield* yieldAfter(1 + partition.runCount)
     }
-    const { isJoined, newestLocalMs, oldestLocalMs } = search
-    if (paged.length === 0) return { seenSeq, topics: topicsOf(search), isJoined, newestLocalMs, oldestLocalMs }
+    const { cursors, isJoined, newestLocalMs, oldestLocalMs } = search
+    const found = { isJoined, newestLocalMs, oldestLocalMs }
+    if (paged.length === 0) return { ...found, seenSeq, topics: topicsOf(cursors.values()) }
     yield* searchPages(source, search, paged)
   }
 })
@@ -160,8 +154,8 @@ const joined = (first: LostRange, second: LostRange): LostRange => ({
   offsetCount: first.offsetCount + second.offsetCount
 })
 
-const topicsOf = ({ cursors }: Search): ReadonlyArray<LostOffsets> => {
-  const affected = cursors.values().filter(({ ranges }) => ranges.length > 0)
+const topicsOf = (cursors: Iterable<Pick<Cursor, "partition" | "ranges">>): ReadonlyArray<LostOffsets> => {
+  const affected = [...cursors].filter(({ ranges }) => ranges.length > 0)
   return Array.from(
     Map.groupBy(affected, ({ partition }) => partition.topic),
     ([{ topicId, name }, ofTopic]) => ({ topicId, name, ranges: ofTopic.flatMap(({ ranges }) => ranges) })
@@ -177,10 +171,7 @@ export const abandonmentOfGaps = (
   gaps: ReadonlyArray<Gap>,
   fields: Pick<Abandonment, "region" | "abandonedAtMs" | "isJoined">
 ): Abandonment => {
-  const topics = Array.from(
-    Map.groupBy(gaps, ({ partition }) => partition.topic),
-    ([{ topicId, name }, ofTopic]) => ({ topicId, name, ranges: ofTopic.map((gap) => lostRangeOf(gap.partition, gap)) })
-  )
+  const topics = topicsOf(gaps.map((gap) => ({ partition: gap.partition, ranges: [lostRangeOf(gap.partition, gap)] })))
   return { ...fields, segmentIds: [], localThroughMs: -1, topics }
 }
 

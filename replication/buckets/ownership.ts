@@ -27,6 +27,7 @@ import {
 } from "#core/ports/object-store.ts"
 import { startBackgroundTask } from "#core/runtime/background-task.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
+import { type OrProblem } from "#core/model/problem.ts"
 import { type ExchangedAtMs, type Incarnation, type IncarnationOf, exchangedName } from "./incarnation.ts"
 import {
   CLUSTER_KEY,
@@ -58,7 +59,8 @@ export interface OwnedBucket extends OpenedBucket {
 }
 
 interface Guard {
-  readonly opened: OpenedBucket
+  /** The bucket with its unguarded store. */
+  readonly bucket: Bucket
   readonly owned: OwnedBucket
   state: "unknown" | "refused" | "ours"
   why: string
@@ -91,17 +93,12 @@ export const make = (
 ): Ownership => {
   const checker: Checker = { clusterId: undefined, guards: [] }
   const guards = opened.map((bucket) => makeGuard(checker, bucket, isShared(bucket.bucket.name)))
-  checker.guards = guards.filter(({ opened: { bucket } }) => isShared(bucket.name))
+  checker.guards = guards.filter(({ bucket }) => isShared(bucket.name))
+  const guardOf = (name: string) => guards.find(({ bucket }) => bucket.name === name)
   return {
     buckets: guards.map(({ owned }) => owned),
-    incarnationOf: (name) => {
-      const guard = guards.find(({ opened: { bucket } }) => bucket.name === name)
-      return guard?.state === "ours" ? guard.incarnation : undefined
-    },
-    exchangedAtMs: (name) => {
-      const guard = guards.find(({ opened: { bucket } }) => bucket.name === name)
-      return guard?.isExchanged === true ? Infinity : (guard?.exchangedAtMs ?? 0)
-    },
+    incarnationOf: (name) => (guardOf(name)?.state === "ours" ? guardOf(name)!.incarnation : undefined),
+    exchangedAtMs: (name) => (guardOf(name)?.isExchanged === true ? Infinity : (guardOf(name)?.exchangedAtMs ?? 0)),
     isOurs: ({ name, store }) =>
       Effect.suspend(() => {
         if (!isShared(name)) return Effect.succeed(true)
@@ -121,11 +118,17 @@ interface Checker {
 
 const makeGuard = (checker: Checker, opened: OpenedBucket, isShared: boolean): Guard => {
   const { bucket } = opened
+  const { store } = bucket
+  // While the identity is unknown, reads are allowed but writes are not.
+  const storeFor = (operation: ObjectStoreError["operation"]): OrProblem<ObjectStore> => {
+    const isWrite = operation === "put" || operation === "delete"
+    return guard.state === "ours" || (guard.state === "unknown" && !isWrite) ? store : guard.why
+  }
   const guard: Guard = {
-    opened,
+    bucket,
     owned: {
       ...opened,
-      bucket: { ...bucket, store: guardedStore(bucket.store, () => guard) },
+      bucket: { ...bucket, store: checkedStore(store.bucket, () => store.interruptFrees, storeFor) },
       isOpen: () => opened.isOpen() && guard.state === "ours",
       refusedWhy: () => (guard.state === "refused" ? guard.why : undefined),
       ...(isShared ? { probe: Effect.suspend(() => probe(checker, guard)) } : {})
@@ -139,18 +142,6 @@ const makeGuard = (checker: Checker, opened: OpenedBucket, isShared: boolean): G
   return guard
 }
 
-/** While the identity is unknown, reads are allowed but writes are not. */
-const guardedStore = (store: ObjectStore, guardOf: () => Guard): ObjectStore =>
-  checkedStore(
-    store.bucket,
-    () => store.interruptFrees,
-    (operation) => {
-      const { state, why } = guardOf()
-      const isWrite = operation === "put" || operation === "delete"
-      return state === "ours" || (state === "unknown" && !isWrite) ? store : why
-    }
-  )
-
 /**
  * If the bucket does not respond, `guard.state` does not change. The bucket's circuit breaker handles the missing
  * response.
@@ -159,7 +150,7 @@ const probe = Effect.fnUntraced(function* (
   { clusterId }: Checker,
   guard: Guard
 ): Effect.fn.Return<void, ObjectStoreError> {
-  const { store } = guard.opened.bucket
+  const { store } = guard.bucket
   const { incarnation } = guard
   const known = clusterId === undefined || incarnation === undefined ? undefined : { clusterId, ...incarnation }
   const identity = yield* readIdentity(store, known)
@@ -196,7 +187,7 @@ const checkAll = Effect.fnUntraced(function* (checker: Checker): Effect.fn.Retur
   checker.clusterId = clusterId
   const { guards } = checker
   const idsBefore = guards.map(({ incarnation }) => incarnation?.id)
-  const contents = yield* Effect.forEach(guards, ({ opened: { bucket } }) => inspectBucket(bucket.store), {
+  const contents = yield* Effect.forEach(guards, ({ bucket }) => inspectBucket(bucket.store), {
     concurrency: "unbounded"
   })
   const cluster = yield* Effect.result(clusterOf({ store, state: tail.state }, clusterId, contents))
@@ -206,7 +197,7 @@ const checkAll = Effect.fnUntraced(function* (checker: Checker): Effect.fn.Retur
     // A probe has found a newer identity in the meantime.
     if (guard.incarnation?.id !== idsBefore[number]) continue
     const claim = claimOf(number, contents, cluster.success)
-    if (claim.kind === "take") yield* take(guard, clusterId, claim)
+    if (claim.kind === "take") yield* take(guard, clusterId, claim.isSuspicious)
     else yield* decide(guard, claim)
   }
 })
@@ -215,7 +206,7 @@ const decide = Effect.fnUntraced(function* (
   guard: Guard,
   claim: Exclude<BucketClaim, { kind: "take" }>
 ): Effect.fn.Return<void> {
-  const { name } = guard.opened.bucket
+  const { name } = guard.bucket
   switch (claim.kind) {
     case "ours": {
       const { incarnation } = claim
@@ -247,15 +238,11 @@ const lost = (guard: Guard): Effect.Effect<void> => {
   guard.state = "unknown"
   guard.why = "its identity is missing: it was emptied or replaced"
   guard.isExchanged = true
-  return logEvent("bucket.identity_lost", { bucket: guard.opened.bucket.name })
+  return logEvent("bucket.identity_lost", { bucket: guard.bucket.name })
 }
 
-const take = Effect.fnUntraced(function* (
-  guard: Guard,
-  clusterId: string,
-  { isSuspicious }: Extract<BucketClaim, { kind: "take" }>
-): Effect.fn.Return<void, never, FollowedLog | Entropy> {
-  const { name, store } = guard.opened.bucket
+const take = Effect.fnUntraced(function* (guard: Guard, clusterId: string, isSuspicious: boolean) {
+  const { name, store } = guard.bucket
   const { logClock } = yield* FollowedLog
   // The bucket may lack segments if the log refers to any, or if the bucket had an identity before. Any objects that it
   // has now may have been written after it was emptied.
@@ -278,16 +265,14 @@ const take = Effect.fnUntraced(function* (
   }
   guard.state = "ours"
   guard.incarnation = incarnation
-  if (!isSuspicious) return
-  return yield* logEvent("bucket.adopted_empty", { bucket: name })
+  if (isSuspicious) yield* logEvent("bucket.adopted_empty", { bucket: name })
 })
 
 /** Records the bucket's replacement in the database. If the database does not respond, the next check tries again. */
 const noteExchange = Effect.fnUntraced(function* (guard: Guard): Effect.fn.Return<void, never, FollowedLog> {
   const { store, logClock } = yield* FollowedLog
-  const note = { name: exchangedName(guard.opened.bucket.name), value: Math.max(1, logClock.nowMs()) }
-  const noted = yield* Effect.result(store.noteProgress(note))
-  if (noted._tag === "Failure") return
+  const note = { name: exchangedName(guard.bucket.name), value: Math.max(1, logClock.nowMs()) }
+  if (yield* Effect.isFailure(store.noteProgress(note))) return
   guard.isExchanged = false
   guard.exchangedAtMs = note.value
 })

@@ -10,12 +10,8 @@
  */
 import { Effect, Layer } from "effect"
 import { changeConfigs } from "#core/log/change-configs.ts"
-import { CommitLog } from "#core/log/commit-log.ts"
 import { logLimits } from "#core/log/limits.ts"
 import { agentsForRole } from "#core/model/agent-profile.ts"
-import { PeerLinks } from "#core/peer/peer-links.ts"
-import { MetadataStore } from "#core/ports/metadata-store.ts"
-import { PeerDirectory } from "#core/ports/peer-directory.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import { monotonicMs } from "#core/runtime/monotonic.ts"
 import {
@@ -33,12 +29,11 @@ import { splitRows } from "#regions/pinned-lease.ts"
 import { topologyDigest } from "#regions/topology/digest.ts"
 import { type Topology } from "#regions/topology/topology.ts"
 import { startBackgroundTask } from "#core/runtime/background-task.ts"
-import { QuorumStatus } from "#replication/quorum/quorum.ts"
 import { readEvacuationProgress, isEvacuated } from "./evacuation.ts"
 import { fetchOtherTopologies } from "#regions/topology/other-topologies.ts"
 import { bucketLimits } from "./limits.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
-import { type RegionParts } from "./region-command.ts"
+import { type AgentCluster, openCluster, type RegionParts } from "./region-command.ts"
 
 export interface BucketUpkeepParts extends RegionParts {
   readonly topology: Pick<Topology, "cluster" | "regions" | "buckets" | "bucketSets">
@@ -47,19 +42,14 @@ export interface BucketUpkeepParts extends RegionParts {
 export const layer = (parts: BucketUpkeepParts) => Layer.effectDiscard(start(parts))
 
 const start = Effect.fnUntraced(function* (parts: BucketUpkeepParts) {
-  const upkeep: Upkeep = {
-    ...parts,
+  const upkeep = {
+    ...(yield* openCluster(parts)),
     digest: topologyDigest(parts.topology),
-    log: yield* CommitLog,
-    store: yield* MetadataStore,
-    quorum: yield* QuorumStatus,
-    directory: yield* PeerDirectory,
-    links: yield* PeerLinks,
     startedAtMs: yield* monotonicMs
   }
   const { self, members } = upkeep.directory
   yield* startBackgroundTask({
-    work: check(upkeep),
+    work: Effect.suspend(() => Effect.all([advanceLogTime(upkeep), releaseEvacuated(upkeep), admitAgreed(upkeep)])),
     owner: { taskName: "buckets", agents: { self, members: () => agentsForRole("background", members()) } },
     pauseMs: bucketLimits.bucketUpkeepMs,
     failureEvent: "bucket.quorum_check_failed",
@@ -67,21 +57,7 @@ const start = Effect.fnUntraced(function* (parts: BucketUpkeepParts) {
   })
 })
 
-interface Upkeep extends BucketUpkeepParts {
-  readonly digest: string
-  readonly log: CommitLog["Service"]
-  readonly store: MetadataStore["Service"]
-  readonly quorum: QuorumStatus["Service"]
-  readonly directory: PeerDirectory["Service"]
-  readonly links: PeerLinks["Service"]
-  readonly startedAtMs: number
-}
-
-const check = Effect.fnUntraced(function* (upkeep: Upkeep) {
-  yield* advanceLogTime(upkeep)
-  yield* releaseEvacuated(upkeep)
-  yield* admitAgreed(upkeep)
-})
+type Upkeep = AgentCluster & { readonly digest: string; readonly startedAtMs: number }
 
 /**
  * A segment that was written before a bucket started to leave can still be committed for a while, measured in the log's

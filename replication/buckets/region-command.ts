@@ -36,7 +36,7 @@ import { type WriteWait, writeWaitOf } from "#regions/write-wait.ts"
 import { type IncarnationOf } from "./incarnation.ts"
 import { QuorumStatus } from "#replication/quorum/quorum.ts"
 import { WALK_REQUESTED } from "#replication/copies/scrub/background-scrub.ts"
-import { readEvacuationProgress } from "./evacuation.ts"
+import { type EvacuationProgress, readEvacuationProgress } from "./evacuation.ts"
 import { type OrProblem } from "#core/model/problem.ts"
 import { abandonRegion } from "./abandon-command.ts"
 import { type BucketAccess } from "./remaining-copies.ts"
@@ -51,17 +51,24 @@ export interface RegionParts {
 
 const DRY_RUN_IN_PROGRESS = "this agent is running another dry run of `region abandon`: try again when it has finished"
 
-export const regionHandlers = Effect.fnUntraced(function* (parts: RegionParts & BucketAccess) {
-  const cluster = {
+/** Adds the agent's services to the parts. */
+export const openCluster = Effect.fnUntraced(function* <Parts extends RegionParts>(parts: Parts) {
+  return {
     ...parts,
     log: yield* CommitLog,
-    cluster: yield* ClusterView,
     store: yield* MetadataStore,
     quorum: yield* QuorumStatus,
     directory: yield* PeerDirectory,
-    entropy: yield* Entropy,
     links: yield* PeerLinks
   }
+})
+
+export type AgentCluster = Effect.Success<ReturnType<typeof openCluster<RegionParts>>>
+
+type Cluster = AgentCluster & { readonly cluster: ClusterView["Service"] }
+
+export const regionHandlers = Effect.fnUntraced(function* (parts: RegionParts & BucketAccess) {
+  const cluster = { ...(yield* openCluster(parts)), cluster: yield* ClusterView, entropy: yield* Entropy }
   // A dry run needs only Describe and reads every index page. It must not be able to delay the real command.
   const dryRuns = yield* Semaphore.make(1)
   return implement(RegionCommand, {
@@ -77,15 +84,6 @@ export const regionHandlers = Effect.fnUntraced(function* (parts: RegionParts & 
       )
   })
 })
-
-interface Cluster extends RegionParts {
-  readonly log: CommitLog["Service"]
-  readonly cluster: ClusterView["Service"]
-  readonly store: MetadataStore["Service"]
-  readonly quorum: QuorumStatus["Service"]
-  readonly directory: PeerDirectory["Service"]
-  readonly links: PeerLinks["Service"]
-}
 
 const changeRegion = Effect.fnUntraced(function* (
   cluster: Cluster,
@@ -131,8 +129,7 @@ const changeRegion = Effect.fnUntraced(function* (
   const live = pinnedTopicsOf(log.state, region)
   if (action === "drain" && live.length > 0) return { drained, pinnedTopics: topicsText(live) }
   if (action !== "evacuate") return { drained, ...kind }
-  const rest = yield* Effect.mapError(readRemainingWork(cluster, region), unavailable)
-  return { drained, ...kind, rest, writes: waitsOf(cluster, region) }
+  return { drained, ...kind, rest: yield* readRemainingWork(cluster, region), writes: waitsOf(cluster, region) }
 })
 
 /** Reads the log to its end first, because another agent may have made the change a moment ago. */
@@ -145,8 +142,7 @@ const readProgress = Effect.fnUntraced(function* (cluster: Cluster, region: stri
   )
   if (!drained.has(region) || counts) return { drained: [...drained] }
   yield* refuseWithLateRecords(log.state, region)
-  const rest = yield* Effect.mapError(readRemainingWork(cluster, region), unavailable)
-  return { drained: [...drained], rest }
+  return { drained: [...drained], rest: yield* readRemainingWork(cluster, region) }
 })
 
 const onlyCopiesText = (state: LogState, region: string): string | undefined => {
@@ -211,17 +207,14 @@ const changedMembers = (
   return evacuatedMembers(members, { region, topology, nowMs, takesWrites: (bucket) => writing.has(bucket) })
 }
 
-const readRemainingWork = (cluster: Cluster, region: string) =>
-  Effect.forEach(
-    [...bucketMembersOf(cluster.log.state)].filter(
-      ([, member]) => member.region === region && member.state === "leaving"
-    ),
-    ([bucket, member]) =>
-      Effect.map(readEvacuationProgress(member, { ...cluster, nowMs: cluster.log.nowMs() }), (rest) => ({
-        bucket,
-        ...rest
-      }))
-  )
+const readRemainingWork = Effect.fnUntraced(function* (cluster: Cluster, region: string) {
+  const rest: Array<EvacuationProgress & { readonly bucket: string }> = []
+  for (const [bucket, member] of bucketMembersOf(cluster.log.state)) {
+    if (member.region !== region || member.state !== "leaving") continue
+    rest.push({ bucket, ...(yield* readEvacuationProgress(member, { ...cluster, nowMs: cluster.log.nowMs() })) })
+  }
+  return rest
+}, Effect.mapError(unavailable))
 
 /** Returns the acknowledgements that a write waits for, with and without the region's buckets. */
 const waitsOf = ({ topology, quorum, log }: Cluster, region: string): NonNullable<RegionResponse["writes"]> => {

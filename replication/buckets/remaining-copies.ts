@@ -14,7 +14,7 @@ import { parseSegmentKey, type SegmentAddress, segmentKey, segmentKeyPrefix } fr
 import { type BucketSets } from "#regions/topology/topology.ts"
 import { verifyCopy } from "../copies/copy-replacement.ts"
 import { allBucketsOf, withoutEvacuated } from "../quorum/expected-buckets.ts"
-import { within } from "../quorum/timeouts.ts"
+import { confirmedWithin, within } from "../quorum/timeouts.ts"
 import { withRetries } from "#replication/copies/present.ts"
 import { repairLimits } from "#replication/copies/limits.ts"
 import { bucketLimits } from "./limits.ts"
@@ -102,9 +102,8 @@ export const findWithoutCopy = Effect.fnUntraced(function* (
   segments: ReadonlyArray<SizedSegment>,
   { region, responding }: Pick<RegionContents, "responding"> & { readonly region: string }
 ): Effect.fn.Return<ReadonlyArray<SizedSegment>, string> {
-  const sets = [...new Set(segments.map(({ bucketSet }) => bucketSet))].flatMap(
-    (name) => access.bucketSets.get(name) ?? []
-  )
+  const setNames = new Set(segments.map(({ bucketSet }) => bucketSet))
+  const sets = [...setNames].flatMap((name) => access.bucketSets.get(name) ?? [])
   const others = withoutEvacuated(access).filter(
     (bucket) => bucket.region !== region && sets.some((set) => allBucketsOf(set).includes(bucket.name))
   )
@@ -129,10 +128,7 @@ export const checkIdentities = Effect.fnUntraced(function* (
   buckets: ReadonlyArray<Bucket>
 ): Effect.fn.Return<void, string> {
   for (const bucket of buckets) {
-    const isOurs = yield* Effect.timeoutOrElse(access.isOurs(bucket), {
-      duration: access.getTimeoutMs,
-      orElse: () => Effect.succeed(false)
-    })
+    const isOurs = yield* confirmedWithin(access.getTimeoutMs, access.isOurs(bucket))
     if (!isOurs) return yield* cannotCheck(bucket, "it does not respond with this cluster's identity")
   }
 })

@@ -324,7 +324,14 @@ const readCopy = Effect.fnUntraced(function* <A>(
   read: (holders: ReadonlyArray<Bucket>) => Effect.Effect<A | undefined, ObjectStoreError>
 ): Effect.fn.Return<A | undefined, CommandRefused> {
   const holders = holdersOf(source, loss, run)
-  const found = yield* readTwice(read(holders))
+  // A read that found no valid copy is repeated, because the network may have damaged the bytes.
+  const found = yield* read(holders).pipe(
+    Effect.repeat({ while: (copy) => copy === undefined, times: 1 }),
+    Effect.timeout(bucketLimits.restoreStepMs),
+    Effect.mapError(({ message }) =>
+      unavailable(`a bucket may have an old copy, and cannot be read (${message}): try again when it responds`)
+    )
+  )
   if (found === undefined) yield* checkHolders(source, loss, holders)
   return found
 })
@@ -338,15 +345,3 @@ const holdersOf = ({ bucketSets }: Source, { buckets }: Loss, { segment }: RunRe
   const set = bucketSets.get(segment.bucketSet)
   return set === undefined ? [] : buckets.filter(({ name }) => allBucketsOf(set).includes(name))
 }
-
-/** Repeats a read that found no valid copy, because the network may have damaged the bytes. */
-const readTwice = <A>(
-  read: Effect.Effect<A | undefined, ObjectStoreError>
-): Effect.Effect<A | undefined, CommandRefused> =>
-  read.pipe(
-    Effect.flatMap((first) => (first === undefined ? read : Effect.succeed(first))),
-    Effect.timeout(bucketLimits.restoreStepMs),
-    Effect.mapError(({ message }) =>
-      unavailable(`a bucket may have an old copy, and cannot be read (${message}): try again when it responds`)
-    )
-  )

@@ -174,10 +174,8 @@ const loadFirstRuns = Effect.fnUntraced(function* (
   const { store, partition } = restore
   const why = `the index page of offset ${fromOffset} is unreadable`
   const wanted = { partition, fromOffset, toOffset, bytesMax: rewriteLimits.mergeRunBytes }
-  const [stored = []] = yield* Effect.mapError(
-    loadStoredRuns({ store, loadPage: () => unfit(why) }, [wanted]),
-    unavailable
-  )
+  const source = { store, loadPage: () => unfit(why) }
+  const [stored = []] = yield* Effect.mapError(loadStoredRuns(source, [wanted]), unavailable)
   return stored.length > 0 ? stored : yield* cannotRestore(restore, why)
 })
 
@@ -272,11 +270,8 @@ const recordGaps = Effect.fnUntraced(function* (
     return baseOffset < nextOffset ? [{ partition, baseOffset, nextOffset }] : []
   })
   if (unrecorded.length === 0) return true
-  const abandonment = abandonmentOfGaps(unrecorded, {
-    region: loss.region,
-    abandonedAtMs: log.databaseMs(),
-    isJoined: false
-  })
+  const facts = { region: loss.region, abandonedAtMs: log.databaseMs(), isJoined: false }
+  const abandonment = abandonmentOfGaps(unrecorded, facts)
   const command = { kind: "abandon-region", seenSeq, seenCount: abandoned.all.length, abandonment } as const
   return (yield* Effect.mapError(log.submit(command), unavailable)).result === "abandoned"
 })

@@ -7,10 +7,11 @@
  */
 import { Effect } from "effect"
 import { type CommandRefused, unavailable } from "#core/server/cluster-commands.ts"
-import { type RewritePlan, sharePartition, spansOf } from "#core/log/features/rewrites/format.ts"
+import { type RewritePlan, sharePartition } from "#core/log/features/rewrites/format.ts"
 import { type OpenRewrite } from "#core/log/features/rewrites/rewrites.ts"
 import { localSetOf } from "#core/model/topic-placement.ts"
 import { type Uuid } from "#core/model/uuid.ts"
+import { inputRangesOf } from "#replication/rewrite/stored-runs.ts"
 import { type IndexSource, walkPages } from "../garbage-collection/page-walk.ts"
 import { hasOutputQuorum } from "../rewrite/output-quorum.ts"
 import { type BucketAccess } from "./remaining-copies.ts"
@@ -26,10 +27,7 @@ export const examineOpenPlans = Effect.fnUntraced(function* (
   for (const planId of hasLostInputs.keys()) if (!openIds.has(planId)) hasLostInputs.delete(planId)
   const added = state.rewrites.open.filter(({ planId }) => !hasLostInputs.has(planId))
   const inputs = added.flatMap(({ planId, plan }) =>
-    [...spansOf(plan).values()].flatMap((span) => {
-      const partition = state.storedTopicById(span.topicId)?.partitions[span.partition]
-      return partition === undefined || plan.joined !== undefined ? [] : [{ ...span, partition, planId }]
-    })
+    plan.joined === undefined ? inputRangesOf(state, plan).map((range) => ({ ...range, planId })) : []
   )
   const found = new Set<Uuid>()
   yield* walkPages(source, inputs, {

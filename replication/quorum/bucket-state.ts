@@ -119,17 +119,10 @@ export class BucketState {
   }
 }
 
-export interface BucketSet {
-  readonly declared: TopologyBucketSet
-  readonly members: ReadonlyArray<{ readonly state: BucketState; readonly domain: string }>
-  /** The buckets that tiering moves the set's segments to. */
-  readonly moveTargets: ReadonlyArray<BucketState>
-  /** The buckets that are leaving the set. They may still have older segments. */
-  readonly leaving: ReadonlyArray<BucketState>
-}
+export type BucketSet = Readonly<ReturnType<typeof makeBucketSet>>
 
 /** Omits the buckets that could not be opened, because they cannot contribute to a quorum. */
-const makeBucketSet = (set: TopologyBucketSet, states: ReadonlyMap<string, BucketState>): BucketSet => {
+const makeBucketSet = (set: TopologyBucketSet, states: ReadonlyMap<string, BucketState>) => {
   const statesOf = (names: ReadonlyArray<string>) => names.flatMap((name) => states.get(name) ?? [])
   return {
     declared: set,
@@ -137,7 +130,9 @@ const makeBucketSet = (set: TopologyBucketSet, states: ReadonlyMap<string, Bucke
       state,
       domain: failureDomainOf(state.bucket, set.failureDomain)
     })),
+    /** The buckets that tiering moves the set's segments to. */
     moveTargets: statesOf(set.moves?.to ?? []),
+    /** The buckets that are leaving the set. They may still have older segments. */
     leaving: statesOf(set.leaving ?? [])
   }
 }

@@ -42,8 +42,9 @@ export const putCopy = Effect.fnUntraced(function* (copy: CopyPut): Effect.fn.Re
     if (error.reason === "AlreadyExists") {
       const head = yield* Effect.result(copy.store.head(copy.key))
       if (Result.isSuccess(head)) {
-        if (head.success.objectBytes !== copy.byteLength) return yield* keyConflict(copy, error)
-        return mayBeStored ? undefined : yield* error
+        if (head.success.objectBytes === copy.byteLength) return mayBeStored ? undefined : yield* error
+        const conflict = { bucket: copy.store.bucket, key: copy.key, expectedBytes: copy.byteLength }
+        return yield* Effect.andThen(logEvent("segment.key_conflict", conflict), Effect.fail(error))
       }
       if (!mayBeStored) return yield* error
       // The HEAD failed. The next attempt repeats the PUT, which also shows whether the object exists.
@@ -61,10 +62,3 @@ export const putCopy = Effect.fnUntraced(function* (copy: CopyPut): Effect.fn.Re
  * seconds.
  */
 const isWorthAnotherAttempt = (error: ObjectStoreError): boolean => error.isRetryable && error.reason !== "StorageFull"
-
-const keyConflict = (copy: CopyPut, error: ObjectStoreError) =>
-  logEvent("segment.key_conflict", {
-    bucket: copy.store.bucket,
-    key: copy.key,
-    expectedBytes: copy.byteLength
-  }).pipe(Effect.andThen(Effect.fail(error)))

@@ -15,7 +15,7 @@ import { Tracing } from "#core/telemetry/tracing.ts"
 import { mayTry } from "#regions/health.ts"
 import { type BucketSets } from "#regions/topology/topology.ts"
 import { type ProbeResult, type PutOutcome, noteProbe, tryPut } from "./put-health.ts"
-import { type BucketFailure, type BucketSet, BucketState, QuorumCounters, liveBucketSets } from "./bucket-state.ts"
+import { type BucketSet, BucketState, liveBucketSets, QuorumCounters } from "./bucket-state.ts"
 import { makeMissingCopies } from "./missing-copies.ts"
 import { makeReader } from "./segment-reader.ts"
 import { makeWriter } from "./segment-writer.ts"
@@ -35,25 +35,7 @@ interface QuorumOptions {
   >
 }
 
-export interface BucketStatus {
-  readonly name: string
-  readonly region: string
-  readonly zone: string
-  readonly writes: "healthy" | "suspended"
-  readonly reads: "healthy" | "suspended"
-  /** The average PUT latency, or undefined before the first PUT. */
-  readonly putMs: number | undefined
-  readonly unfinishedPuts: number
-  /** Whether hung PUTs fill a limit on their number or bytes. Writes then skip the bucket, even if it is not suspended. */
-  readonly isStalled: boolean
-  readonly lateBytes: number
-  /** The time at which the bucket was suspended for writes. */
-  readonly suspendedSinceMs: number | undefined
-  /** The bucket's last failure, even if it is healthy again. */
-  readonly failure: BucketFailure | undefined
-  /** The number of copies that the bucket has missed in its current or last outage. */
-  readonly copiesMissed: number
-}
+export type BucketStatus = Readonly<ReturnType<typeof statusOf>>
 
 export class QuorumStatus extends Context.Service<
   QuorumStatus,
@@ -103,22 +85,12 @@ export const make = Effect.fnUntraced(function* (
   const counters = new QuorumCounters(states)
   const reportMissing = yield* makeMissingCopies(counters)
   const putsPerBucket = Math.max(limits.putsInFlightPerBucket, 2 * segmentsInFlight)
-  const limitsOfWrites = { putTimeoutMs, putsPerBucket, lateCopyBytes }
-  const writer = makeWriter({ sets, counters, reportMissing, region: options.region, scope, ...limitsOfWrites })
+  const { region, zone, readPreference = [...new Set(options.buckets.map((bucket) => bucket.region))] } = options
+  const shared = { sets, counters, reportMissing, region, scope }
+  const writer = makeWriter({ ...shared, putTimeoutMs, putsPerBucket, lateCopyBytes })
   yield* trackLimit("late_copies", () => counters.lateBytes / lateCopyBytes)
   yield* trackLimit("bucket_puts", () => Math.max(0, ...Array.from(sets.used(), quorumPutsOf)) / putsPerBucket)
-  const read = makeReader({
-    states,
-    sets,
-    counters,
-    reportMissing,
-    region: options.region,
-    zone: options.zone,
-    readPreference: options.readPreference ?? [...new Set(options.buckets.map((bucket) => bucket.region))],
-    getTimeoutMs,
-    hedgeDelayMs: readHedgeDelayMs,
-    scope
-  })
+  const read = makeReader({ ...shared, states, zone, readPreference, getTimeoutMs, hedgeDelayMs: readHedgeDelayMs })
   const isStalled = (state: BucketState): boolean => writer.isStalled(state, monotonicMsOf(clock))
   const usableMembersOf = (bucketSet: string) =>
     sets.get(bucketSet)?.members.filter(({ state }) => !isStalled(state)) ?? []
@@ -152,7 +124,8 @@ export const make = Effect.fnUntraced(function* (
   return Context.make(SegmentStore, store).pipe(Context.add(QuorumStatus, status))
 })
 
-const statusOf = (state: BucketState, isStalled: boolean): BucketStatus => ({
+/** `BucketState` describes the fields that it has too. */
+const statusOf = (state: BucketState, isStalled: boolean) => ({
   name: state.bucket.name,
   region: state.bucket.region,
   zone: state.bucket.zone,
@@ -160,9 +133,11 @@ const statusOf = (state: BucketState, isStalled: boolean): BucketStatus => ({
   reads: state.getHealth.status,
   putMs: state.putMs,
   unfinishedPuts: state.unfinishedPuts,
+  /** Whether hung PUTs fill a limit on their number or bytes. Writes then skip the bucket, even if it is not suspended. */
   isStalled,
   lateBytes: state.lateBytes,
   suspendedSinceMs: state.suspendedSinceMs,
+  /** The bucket's last failure, even if it is healthy again. */
   failure: state.failure,
   copiesMissed: state.copiesMissed
 })

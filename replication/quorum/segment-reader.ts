@@ -22,8 +22,7 @@ import { bufferPool } from "#core/model/memory/buffer-pool.ts"
 import { limits } from "#core/model/limits.ts"
 import { type ObjectStoreError } from "#core/ports/object-store.ts"
 import { type SegmentCheck, type SegmentStore, SegmentUnreadable } from "#core/ports/segment-store.ts"
-import { type SegmentAddress } from "#core/segment/segment-key.ts"
-import { segmentKey } from "#core/segment/segment-key.ts"
+import { type SegmentAddress, segmentKey } from "#core/segment/segment-key.ts"
 import { LogLimiter } from "#core/telemetry/log-limiter.ts"
 import { monotonicMsOf } from "#core/runtime/monotonic.ts"
 import { type HealthEvent, nextHealth, mayTry } from "#regions/health.ts"
@@ -50,23 +49,21 @@ type ReadAddress = SegmentAddress & { readonly ackedBuckets: ReadonlyArray<strin
 type ReadRange = { readonly offset: number; readonly length: number }
 
 export const makeReader = (options: ReaderOptions): SegmentStore["Service"]["read"] => {
-  const reader: Reader = {
-    ...options,
-    absentUntilMs: new BoundedMap(quorumLimits.copiesAbsentRemembered),
-    logged: new LogLimiter({ pauseMs: Infinity, keysMax: limits.segmentsLogged }),
-    bad: new Map()
-  }
+  const reader = openReader(options)
   return (address, range, isValid) => read(reader, address, range, isValid)
 }
 
-interface Reader extends ReaderOptions {
+const openReader = (options: ReaderOptions) => ({
+  ...options,
   /** The time until which a `NotFound` response is cached, by segment and bucket. */
-  readonly absentUntilMs: BoundedMap<string, number>
+  absentUntilMs: new BoundedMap<string, number>(quorumLimits.copiesAbsentRemembered),
   /** The segments whose bad copies have been logged. */
-  readonly logged: LogLimiter
+  logged: new LogLimiter({ pauseMs: Infinity, keysMax: limits.segmentsLogged }),
   /** The bad copies that are waiting to be logged, by bucket. */
-  readonly bad: Map<string, BadCopies>
-}
+  bad: new Map<string, BadCopies>()
+})
+
+type Reader = ReturnType<typeof openReader>
 
 interface BadCopies {
   count: number
@@ -90,21 +87,24 @@ interface Attempt {
   outcome: Outcome | undefined
 }
 
-interface Read {
-  readonly address: ReadAddress
-  readonly key: string
+const openRead = (clock: Clock.Clock, address: ReadAddress, range: ReadRange, isValid: SegmentCheck) => ({
+  clock,
+  address,
+  key: segmentKey(address),
   /** The wall-clock time of the read, which is accurate enough for the age of a segment. */
-  readonly atMs: number
-  readonly range: ReadRange
-  readonly isValid: SegmentCheck
+  atMs: clock.currentTimeMillisUnsafe(),
+  range,
+  isValid,
   /** Opens whenever an attempt finishes. */
-  readonly changed: Latch.Latch
+  changed: Latch.makeUnsafe(false),
   /** The read's attempts, one for each bucket that was tried, whose outcome has not been processed yet. */
-  readonly attempts: Array<Attempt>
+  attempts: [] as Array<Attempt>,
   /** The attempt that returned the bytes. */
-  winner: Attempt | undefined
-  readonly failures: Array<string>
-}
+  winner: undefined as Attempt | undefined,
+  failures: [] as Array<string>
+})
+
+type Read = ReturnType<typeof openRead>
 
 const read = Effect.fnUntraced(function* (
   reader: Reader,
@@ -114,21 +114,10 @@ const read = Effect.fnUntraced(function* (
 ): Effect.fn.Return<Buffer, SegmentUnreadable> {
   const clock = yield* Clock.Clock
   reader.counters.reads++
-  const work: Read = {
-    address,
-    key: segmentKey(address),
-    atMs: clock.currentTimeMillisUnsafe(),
-    range,
-    isValid,
-    changed: Latch.makeUnsafe(false),
-    attempts: [],
-    winner: undefined,
-    failures: []
-  }
+  const work = openRead(clock, address, range, isValid)
   const order = orderOfBuckets(reader, work, monotonicMsOf(clock))
-  const bytes = yield* readFirstValid(reader, work, order, clock).pipe(
-    Effect.ensuring(Effect.sync(() => stopAttempts(reader, work, clock)))
-  )
+  const stop = Effect.sync(() => stopAttempts(reader, work))
+  const bytes = yield* Effect.ensuring(readFirstValid(reader, work, order), stop)
   if (bytes !== undefined) return bytes
   reader.counters.readsFailed++
   if (order.length === 0) work.failures.push("no bucket in the topology is expected to have the segment")
@@ -138,15 +127,11 @@ const read = Effect.fnUntraced(function* (
 /**
  * Tries the buckets in order, and hedges to the next one if a bucket is slow. Returns undefined if all of them failed.
  */
-const readFirstValid = Effect.fnUntraced(function* (
-  reader: Reader,
-  work: Read,
-  order: ReadonlyArray<BucketState>,
-  clock: Clock.Clock
-): Effect.fn.Return<Buffer | undefined> {
+const readFirstValid = Effect.fnUntraced(function* (reader: Reader, work: Read, order: ReadonlyArray<BucketState>) {
+  const { clock } = work
   let next = 0
   while (true) {
-    const valid = yield* takeOutcomes(reader, work, clock)
+    const valid = yield* takeOutcomes(reader, work)
     if (valid !== undefined) return valid
     // Another attempt may have ended while a copy was being checked.
     if (!work.attempts.every(isRunning)) continue
@@ -154,8 +139,7 @@ const readFirstValid = Effect.fnUntraced(function* (
     if (waited === undefined && next === order.length) return undefined
     if (waited === undefined || (next < order.length && mayHedge(work, waited, monotonicMsOf(clock)))) {
       if (waited !== undefined) reader.counters.hedgedReads++
-      yield* startAttempt(reader, work, { state: order[next]!, isHedge: waited !== undefined }, clock)
-      next++
+      yield* startAttempt(reader, work, order[next++]!, waited !== undefined)
       continue
     }
     const wait = work.changed.await
@@ -186,20 +170,10 @@ const mayHedge = (work: Read, attempt: Attempt, nowMs: number): boolean => {
   return state.getHealth.status === "suspended" || state.hedgePace.take(waitedMs)
 }
 
-const startAttempt = Effect.fnUntraced(function* (
-  reader: Reader,
-  work: Read,
-  { state, isHedge }: Pick<Attempt, "state" | "isHedge">,
-  clock: Clock.Clock
-) {
-  const attempt: Attempt = {
-    state,
-    isHedge,
-    startedAtMs: monotonicMsOf(clock),
-    endedAtMs: Infinity,
-    fiber: undefined,
-    outcome: undefined
-  }
+const startAttempt = Effect.fnUntraced(function* (reader: Reader, work: Read, state: BucketState, isHedge: boolean) {
+  const { clock } = work
+  const startedAtMs = monotonicMsOf(clock)
+  const attempt: Attempt = { state, isHedge, startedAtMs, endedAtMs: Infinity, fiber: undefined, outcome: undefined }
   work.attempts.push(attempt)
   noteHealth(state, { kind: "started" }, clock)
   state.hedgePace.noteRead()
@@ -224,11 +198,8 @@ const outcomeOf = (exit: Exit.Exit<Buffer, ObjectStoreError>): Outcome => {
 }
 
 /** Processes the outcomes of finished attempts, up to the first one with valid bytes. */
-const takeOutcomes = Effect.fnUntraced(function* (
-  reader: Reader,
-  work: Read,
-  clock: Clock.Clock
-): Effect.fn.Return<Buffer | undefined> {
+const takeOutcomes = Effect.fnUntraced(function* (reader: Reader, work: Read): Effect.fn.Return<Buffer | undefined> {
+  const { clock } = work
   work.changed.closeUnsafe()
   const ended = work.attempts.filter((attempt) => attempt.outcome !== undefined)
   for (const attempt of ended) {
@@ -254,16 +225,14 @@ const takeOutcomes = Effect.fnUntraced(function* (
       work.winner = attempt
       return outcome.bytes
     }
-    yield* noteFailure(reader, work, state, outcome, monotonicMsOf(clock))
+    yield* noteFailure(reader, work, state, outcome)
   }
   return undefined
 })
 
 /** The caller's check runs in the caller's own fiber, so that a defect in the check reaches the caller. */
-const validateOutcome = Effect.fnUntraced(function* (
-  { range, isValid }: Read,
-  outcome: Outcome
-): Effect.fn.Return<Outcome> {
+const validateOutcome = Effect.fnUntraced(function* (work: Read, outcome: Outcome): Effect.fn.Return<Outcome> {
+  const { range, isValid } = work
   if (outcome.kind !== "bytes") return outcome
   const { bytes } = outcome
   const isComplete = bytes.length === range.length
@@ -277,11 +246,11 @@ const validateOutcome = Effect.fnUntraced(function* (
  * Cancels the remaining attempts. The health tracker must learn how every attempt ended. Otherwise it would consider a
  * trial request to a suspended bucket to be in flight forever.
  */
-const stopAttempts = (reader: Reader, work: Read, clock: Clock.Clock): void => {
-  const { attempts, winner } = work
+const stopAttempts = (reader: Reader, work: Read): void => {
+  const { attempts, winner, clock } = work
   for (const attempt of attempts) {
     const isOvertaken = winner !== undefined && isRunning(attempt) && attempt.startedAtMs < winner.startedAtMs
-    if (isOvertaken) noteOvertaken(reader, work, attempt, clock)
+    if (isOvertaken) noteOvertaken(reader, work, attempt)
     else noteHealth(attempt.state, { kind: "abandoned" }, clock)
     attempt.fiber?.interruptUnsafe()
     attempt.fiber?.addObserver((exit) => {
@@ -296,7 +265,7 @@ const stopAttempts = (reader: Reader, work: Read, clock: Clock.Clock): void => {
  * one read in twenty does that, and three failures in a row suspend a bucket. For a suspended bucket it is always a
  * failure, so the bucket recovers only if it is as fast as it was before.
  */
-const noteOvertaken = (reader: Reader, { range }: Read, { state, startedAtMs }: Attempt, clock: Clock.Clock): void => {
+const noteOvertaken = (reader: Reader, { range, clock }: Read, { state, startedAtMs }: Attempt): void => {
   const waitedMs = monotonicMsOf(clock) - startedAtMs
   state.counters.readsOvertaken++
   state.hedgePace.noteTime(range.length, waitedMs)
@@ -312,13 +281,8 @@ const FAILURE_COUNTERS = {
   corrupt: "readsCorrupt"
 } as const
 
-const noteFailure = Effect.fnUntraced(function* (
-  reader: Reader,
-  work: Read,
-  state: BucketState,
-  outcome: Failure,
-  nowMs: number
-) {
+const noteFailure = Effect.fnUntraced(function* (reader: Reader, work: Read, state: BucketState, outcome: Failure) {
+  const nowMs = monotonicMsOf(work.clock)
   const { counters, bucket } = state
   const { address } = work
   work.failures.push(`${bucket.name}: ${outcome.message}`)
@@ -339,10 +303,7 @@ const noteFailure = Effect.fnUntraced(function* (
   }
   if (reader.logged.admit(address.segmentId, nowMs) === undefined) return
   const bad = reader.bad.get(bucket.name)
-  if (bad !== undefined) {
-    bad.count++
-    return
-  }
+  if (bad !== undefined) return void bad.count++
   reader.bad.set(bucket.name, { count: 1, firstKey: work.key, reason: outcome.kind, detail: outcome.message })
   yield* Effect.forkIn(Effect.delay(logBad(reader, bucket.name), quorumLimits.badCopiesGatherMs), reader.scope)
 })
@@ -383,7 +344,7 @@ const orderOfBuckets = (reader: Reader, work: Read, nowMs: number): ReadonlyArra
       state,
       place: unlikely.includes(state.bucket.name)
         ? UNLIKELY
-        : placeOf(reader, address, { state, isTarget: set?.moveTargets.includes(state) ?? false }, nowMs),
+        : placeOf(reader, address, state, set?.moveTargets.includes(state) ?? false, nowMs),
       distance: distanceOf(reader, state.bucket)
     }))
     .toSorted((left, right) => left.place - right.place || left.distance - right.distance)
@@ -397,14 +358,14 @@ const UNLIKELY = 2
 const placeOf = (
   reader: Reader,
   address: ReadAddress,
-  { state, isTarget }: { readonly state: BucketState; readonly isTarget: boolean },
+  state: BucketState,
+  isTarget: boolean,
   nowMs: number
 ): number => {
   if ((reader.absentUntilMs.get(absenceKey(address, state)) ?? 0) > nowMs) return UNLIKELY
   const isHealthy = mayTry(state.getHealth, nowMs)
   // Writers do not write to tiering targets, so those are never in `ackedBuckets`.
-  if (isTarget) return isHealthy ? LIKELY : FAILING
-  if (address.ackedBuckets.includes(state.bucket.name)) return isHealthy ? LIKELY : FAILING
+  if (isTarget || address.ackedBuckets.includes(state.bucket.name)) return isHealthy ? LIKELY : FAILING
   const isLocal = state.bucket.region === reader.region
   return isLocal && isHealthy && state.putHealth.status === "healthy" ? LIKELY : UNLIKELY
 }

@@ -45,8 +45,7 @@ import {
   type WriteOptions,
   type WriteProgress
 } from "#core/ports/segment-store.ts"
-import { type SegmentAddress } from "#core/segment/segment-key.ts"
-import { segmentKey } from "#core/segment/segment-key.ts"
+import { type SegmentAddress, segmentKey } from "#core/segment/segment-key.ts"
 import { monotonicMsOf } from "#core/runtime/monotonic.ts"
 import { mayTry } from "#regions/health.ts"
 import { type PutOutcome, notePut, outcomeOfFailure } from "./put-health.ts"
@@ -102,22 +101,24 @@ interface Copy extends CopyProgress {
   fiber: Fiber.Fiber<void, ObjectStoreError> | undefined
 }
 
-interface Write {
-  readonly address: SegmentAddress
-  readonly key: string
-  readonly chunks: ObjectBody
-  readonly byteLength: number
-  readonly needed: number
-  readonly options: WriteOptions
-  copies: ReadonlyArray<Copy>
-  phase: "open" | "acknowledged" | "failed"
+const openWrite = (address: SegmentAddress, chunks: ObjectBody, needed: number, options: WriteOptions) => ({
+  address,
+  chunks,
+  key: segmentKey(address),
+  byteLength: bytesOf(chunks),
+  needed,
+  options,
+  copies: [] as ReadonlyArray<Copy>,
+  phase: "open" as "open" | "acknowledged" | "failed",
   /** The result for the caller, once it is known. */
-  result: Exit.Exit<SegmentWritten, QuorumNotReached> | undefined
+  result: undefined as Exit.Exit<SegmentWritten, QuorumNotReached> | undefined,
   /** Opens when the result is known, or when there are more copies to start. */
-  readonly changed: Latch.Latch
-  deadline: Fiber.Fiber<void> | undefined
-  isOverdue: boolean
-}
+  changed: Latch.makeUnsafe(false),
+  deadline: undefined as Fiber.Fiber<void> | undefined,
+  isOverdue: false
+})
+
+type Write = ReturnType<typeof openWrite>
 
 const write = Effect.fnUntraced(function* (
   writer: Writer,
@@ -133,20 +134,7 @@ const write = Effect.fnUntraced(function* (
     return yield* new QuorumNotReached({ segmentId: address.segmentId, needed: 1, acked: [], failures })
   }
   const clock = yield* Clock.Clock
-  const work: Write = {
-    address,
-    chunks,
-    key: segmentKey(address),
-    byteLength: bytesOf(chunks),
-    needed: set.declared.writes,
-    options,
-    copies: [],
-    phase: "open",
-    result: undefined,
-    changed: Latch.makeUnsafe(false),
-    deadline: undefined,
-    isOverdue: false
-  }
+  const work = openWrite(address, chunks, set.declared.writes, options)
   planCopies(writer, work, set, monotonicMsOf(clock))
   failIfUnreachable(writer, work)
   while (true) {
@@ -245,20 +233,14 @@ const startCopies = Effect.fnUntraced(function* (writer: Writer, work: Write, cl
     copy.state.putStartedAtMs = copy.startedAtMs
     notePut(copy.state, { event: { kind: "started" } }, copy.startedAtMs)
   }
+  const { key, chunks, byteLength } = work
   const { mayExist = false, relayed } = work.options
   for (const copy of starting) {
     const { bucket, counters } = copy.state
     // The copy may outlive the caller's reference, and retries read the chunks again.
-    const release = bufferPool.hold(work.chunks)
-    const put = putCopy({
-      store: bucket.store,
-      key: work.key,
-      chunks: work.chunks,
-      byteLength: work.byteLength,
-      counters,
-      mayExist,
-      relayedPut: relayed?.bucket === bucket.name ? relayed.put : undefined
-    })
+    const release = bufferPool.hold(chunks)
+    const relayedPut = relayed?.bucket === bucket.name ? relayed.put : undefined
+    const put = putCopy({ store: bucket.store, key, chunks, byteLength, counters, mayExist, relayedPut })
     const fiber = yield* Effect.forkIn(put, writer.scope, { startImmediately: true })
     copy.fiber = fiber
     // This is an observer and not a finalizer, because an observer is called even if the scope is already closed and

@@ -45,49 +45,37 @@ interface Member {
   failure: string | undefined
 }
 
-interface State {
-  readonly quorum: QuorumStatus["Service"]
-  readonly bucketSet: () => TopologyBucketSet
-  /** The buckets of all sets. */
-  readonly members: ReadonlyArray<Member>
-  readonly key: string
-  readonly clock: Clock.Clock
-  readonly fork: (effect: Effect.Effect<void>) => void
-  isWriting: boolean
-  /** The time at which `isWriting` last became false. */
-  failingSinceMs: number
-  /** The time of the last successful write. `seen` holds the quorum's write counters at that time. */
-  provenAtMs: number
-  seen: { readonly acknowledged: number; readonly failed: number; readonly started: number }
-  triedAtMs: number
-  /** Whether a segment write was unfinished at the previous check. */
-  wasUnfinished: boolean
-  /** The test write that is in progress. */
-  trial: Deferred.Deferred<boolean> | undefined
-}
-
-export const make = Effect.fnUntraced(function* ({
-  buckets,
-  bucketSet
-}: WriteCheckOptions): Effect.fn.Return<WriteCheck["Service"], never, QuorumStatus | PeerDirectory | Scope.Scope> {
-  const { self } = yield* PeerDirectory
+const openState = Effect.fnUntraced(function* ({ buckets, bucketSet }: WriteCheckOptions) {
   const clock = yield* Clock.Clock
-  const fork = yield* FiberSet.makeRuntime<never, void>()
-  const state: State = {
+  return {
     quorum: yield* QuorumStatus,
     bucketSet,
-    members: buckets.map((bucket) => ({ bucket, busyUntilMs: 0, failure: undefined })),
-    key: `${WRITE_CHECK_PREFIX}${self.nodeId}`,
+    /** The buckets of all sets. */
+    members: buckets.map((bucket): Member => ({ bucket, busyUntilMs: 0, failure: undefined })),
+    key: `${WRITE_CHECK_PREFIX}${(yield* PeerDirectory).self.nodeId}`,
     clock,
-    fork: (effect) => void fork(effect),
+    fork: yield* FiberSet.makeRuntime<never, void>(),
     isWriting: true,
+    /** The time at which `isWriting` last became false. */
     failingSinceMs: 0,
+    /** The time of the last successful write. `seen` holds the quorum's write counters at that time. */
     provenAtMs: monotonicMsOf(clock),
     seen: { acknowledged: 0, started: 0, failed: 0 },
     triedAtMs: Number.NEGATIVE_INFINITY,
+    /** Whether a segment write was unfinished at the previous check. */
     wasUnfinished: false,
-    trial: undefined
+    /** The test write that is in progress. */
+    trial: undefined as Deferred.Deferred<boolean> | undefined
   }
+})
+
+type State = Effect.Success<ReturnType<typeof openState>>
+
+export const make = Effect.fnUntraced(function* (
+  options: WriteCheckOptions
+): Effect.fn.Return<WriteCheck["Service"], never, QuorumStatus | PeerDirectory | Scope.Scope> {
+  const state = yield* openState(options)
+  const { clock } = state
   const check = Effect.suspend(() => (isTrialDue(state) ? Effect.asVoid(runTestWrite(state)) : Effect.void))
   yield* startBackgroundTask({ work: check, pauseMs: limits.writeCheckIntervalMs })
   return WriteCheck.of({

@@ -33,13 +33,11 @@ type ListError = MetadataError | CommitLogError | ObjectStoreError
 /** Returns the next objects of one listing, which may be none, or undefined at its end. */
 type NextPage = Effect.Effect<ReadonlyArray<KeptObject> | undefined, ListError>
 
+type KeptPlaces = { source: ScrubSource; buckets: ReadonlyArray<Bucket>; ranges: ReadonlyArray<TimeRange> }
+
 /** Calls `take` with consecutive groups of objects. Each object appears once, with all its copies. */
 export const listKept = Effect.fnUntraced(function* <E>(
-  {
-    source,
-    buckets,
-    ranges
-  }: { source: ScrubSource; buckets: ReadonlyArray<Bucket>; ranges: ReadonlyArray<TimeRange> },
+  { source, buckets, ranges }: KeptPlaces,
   take: (objects: ReadonlyArray<KeptObject>) => Effect.Effect<void, E>
 ): Effect.fn.Return<void, E | ListError> {
   const listings = (yield* Effect.forEach(buckets, openRefused)).flat()

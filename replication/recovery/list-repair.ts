@@ -31,11 +31,9 @@ type ListParts = Pick<SalvageParts, "store" | "state" | "bucketSets">
  */
 export const deleteLostLists = Effect.fnUntraced(function* (parts: ListParts): Effect.fn.Return<void, MetadataError> {
   const { store, state, bucketSets } = parts
-  const deleteLost = (lists: ReadonlyArray<SegmentList>) =>
-    deleteLists(
-      store,
-      lists.filter(({ throughSeq }) => throughSeq > state.seq || throughSeq >= state.unpacked.firstSeq)
-    )
+  const isLost = ({ throughSeq }: SegmentList): boolean =>
+    throughSeq > state.seq || throughSeq >= state.unpacked.firstSeq
+  const deleteLost = (lists: ReadonlyArray<SegmentList>) => deleteLists(store, lists.filter(isLost))
   for (const { name: bucketSet } of bucketSets.values())
     yield* forEachListPage(store, { shard: state.shard, bucketSet }, deleteLost)
 })

@@ -61,13 +61,11 @@ export const refuseOlderDatabase = Effect.fnUntraced(function* (
 })
 
 /** The timeout covers only the bucket, so that a slow database cannot cause the check to be skipped. */
-const withShortTimeout = (bucket: Bucket): Bucket => ({
-  ...bucket,
-  store: {
-    ...bucket.store,
-    list: (request) => within(bucket, request.prefix, "list", scrubLimits.restoreCheckMs, bucket.store.list(request))
-  }
-})
+const withShortTimeout = (bucket: Bucket): Bucket => {
+  const list: Bucket["store"]["list"] = (request) =>
+    within(bucket, request.prefix, "list", scrubLimits.restoreCheckMs, bucket.store.list(request))
+  return { ...bucket, store: { ...bucket.store, list } }
+}
 
 const hasLaterRecords = Effect.fnUntraced(function* ({ store, state, bucketSets }: Parts, bucket: Bucket) {
   const { later } = yield* readRestoreGuards(store, [bucket])

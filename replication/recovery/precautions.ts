@@ -16,12 +16,9 @@ import { type ConfigResource } from "#core/log/format/resource.ts"
 import { logLimits } from "#core/log/limits.ts"
 import { type LogState, type PartitionState } from "#core/log/state/log-state.ts"
 import { buildConfigure } from "#core/log/state/resource-configs.ts"
-import { type RecoveryFailed } from "#core/log/upkeep/log-recovery.ts"
 import { assert } from "#core/model/assert.ts"
 import { recoveryLimits } from "./limits.ts"
-import { type SalvageParts } from "./salvage-parts.ts"
-
-type Changing = Effect.fn.Return<void, RecoveryFailed>
+import { type Changing, type SalvageParts } from "./salvage-parts.ts"
 
 /** Returns more offsets than a partition can have been given in this time. */
 export const skipCountOf = (spanMs: number): number =>

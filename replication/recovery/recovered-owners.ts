@@ -20,14 +20,11 @@ import { lastPromotionOf, linkOf, mirrorNameOf, promotionOf } from "#core/log/fe
 import { logLimits } from "#core/log/limits.ts"
 import { type TopicState } from "#core/log/state/log-state.ts"
 import { buildConfigure } from "#core/log/state/resource-configs.ts"
-import { type RecoveryFailed } from "#core/log/upkeep/log-recovery.ts"
 import { isSealed, sourceNameOf } from "../mirror/mirrored-topic.ts"
 import { buildFeedEnd, buildPromotionRecord } from "../mirror/ownership/promotion-records.ts"
 import { configsAfter } from "../mirror/ownership/topic-changes.ts"
 import { buildPromotionNote } from "../mirror/promotion/promoted-topics.ts"
-import { type SalvageParts } from "./salvage-parts.ts"
-
-type Changing = Effect.fn.Return<void, RecoveryFailed>
+import { type Changing, type SalvageParts } from "./salvage-parts.ts"
 
 /** Agents would complete these promotions without a hold. The topics' open transactions must be aborted afterwards. */
 export const holdSealedTopics = Effect.fnUntraced(function* ({ state, recovery }: SalvageParts): Changing {
@@ -61,9 +58,7 @@ export const endFeeds = Effect.fnUntraced(function* ({ state, recovery }: Salvag
   for (const some of chunksOf(commands, logLimits.commandsPerEntry)) yield* recovery.submitAll(some)
 })
 
-const buildHold = (topic: TopicState, mirror: string): ReturnType<typeof buildConfigure> =>
-  buildConfigure(
-    { type: "topic", name: topic.topicId },
-    topic.configs,
-    configsAfter(topic, { kind: "recover", mirror })
-  )
+const buildHold = (topic: TopicState, mirror: string): ReturnType<typeof buildConfigure> => {
+  const held = configsAfter(topic, { kind: "recover", mirror })
+  return buildConfigure({ type: "topic", name: topic.topicId }, topic.configs, held)
+}

@@ -5,6 +5,7 @@ import { type Uuid } from "#core/model/uuid.ts"
 import { type MetadataError, type MetadataStore } from "#core/ports/metadata-store.ts"
 import { type Bucket, type ObjectStoreError } from "#core/ports/object-store.ts"
 import { type BucketSets } from "#regions/topology/topology.ts"
+import { type Effect } from "effect"
 import { type Ledger } from "./ledger.ts"
 
 export interface SalvageParts {
@@ -29,3 +30,5 @@ export interface SalvageParts {
 }
 
 export type SalvageError = RecoveryFailed | MetadataError | ObjectStoreError
+
+export type Changing = Effect.fn.Return<void, RecoveryFailed>

@@ -12,8 +12,13 @@ import { type LogState } from "#core/log/state/log-state.ts"
 import { limits } from "#core/model/limits.ts"
 import { portLimits } from "#core/ports/limits.ts"
 import { type Bucket, type ObjectStoreError } from "#core/ports/object-store.ts"
-import { type SegmentAddress } from "#core/segment/segment-key.ts"
-import { parseSegmentKey, SEGMENTS_PREFIX, segmentKeyFirst, segmentKeyPrefix } from "#core/segment/segment-key.ts"
+import {
+  parseSegmentKey,
+  type SegmentAddress,
+  segmentKeyFirst,
+  segmentKeyPrefix,
+  SEGMENTS_PREFIX
+} from "#core/segment/segment-key.ts"
 import { withRetries, afterSetOf } from "#replication/copies/present.ts"
 
 export interface StoredSegment {
@@ -102,9 +107,7 @@ const fillPage = Effect.fnUntraced(function* (cursor: Cursor, untilMs: number) {
 })
 
 /** Lists the sets that have segments in the bucket, including sets that the topology file no longer declares. */
-const listBucketSets = Effect.fnUntraced(function* ({
-  store
-}: Bucket): Effect.fn.Return<ReadonlyArray<string>, ObjectStoreError> {
+const listBucketSets = Effect.fnUntraced(function* ({ store }: Bucket) {
   const sets: Array<string> = []
   for (let after: string = SEGMENTS_PREFIX; ;) {
     const [head] = yield* withRetries(store.list({ prefix: SEGMENTS_PREFIX, after, limit: 1 }))

@@ -40,10 +40,7 @@ export const snapshotHandlers = Effect.gen(function* () {
   const { state } = log
   const catchUp = Effect.mapError(log.barrier, unavailable)
   return implement(SnapshotCommand, {
-    create: Effect.fnUntraced(function* (creation) {
-      yield* catchUp
-      return yield* createSnapshot({ log, store }, creation)
-    }),
+    create: (creation) => Effect.andThen(catchUp, createSnapshot(log, store, creation)),
     list: () => Effect.map(catchUp, () => ({ snapshots: state.snapshots.taken.map((each) => summaryOf(state, each)) })),
     show: Effect.fnUntraced(function* ({ name }) {
       yield* catchUp
@@ -61,19 +58,14 @@ export const snapshotHandlers = Effect.gen(function* () {
   })
 })
 
-interface SnapshotCluster {
-  readonly log: CommitLog["Service"]
-  readonly store: RetentionParts["store"]
-}
-
 const TRANSACTIONAL_IDS_LISTED = 10
 
 /** The log state must be current. A recent snapshot that has the name and the topics is returned unchanged. */
 const createSnapshot = Effect.fnUntraced(function* (
-  cluster: SnapshotCluster,
+  log: CommitLog["Service"],
+  store: RetentionParts["store"],
   { name, topics: patterns, ...times }: Creation
 ): Effect.fn.Return<Created, CommandRefused> {
-  const { log } = cluster
   const { state } = log
   const topics = findTopics(state, patterns)
   if (typeof topics === "string") return yield* invalid(topics)
@@ -81,7 +73,7 @@ const createSnapshot = Effect.fnUntraced(function* (
   const existed = state.snapshots.named(name) !== undefined
   let waitedFor = NOTHING
   if (!existed) {
-    const requested = yield* Effect.forEach(topics, (topic) => requestedTopicOf(cluster, topic))
+    const requested = yield* Effect.forEach(topics, (topic) => requestedTopicOf(log, store, topic))
     waitedFor = yield* awaitSettled(log, yield* request(log, { name, ...times, topics: requested }))
   }
   const snapshot = state.snapshots.named(name)
@@ -134,16 +126,11 @@ const findTopics = (state: LogState, patterns: ReadonlyArray<string>): OrProblem
  * A snapshot leaves out the records that exist only because an earlier snapshot keeps them. Otherwise snapshots whose
  * lifetimes overlap would keep those records indefinitely, and retention would never delete anything.
  */
-const requestedTopicOf = (
-  { log, store }: SnapshotCluster,
-  topic: TopicState
-): Effect.Effect<RequestedTopic, CommandRefused> => {
+const requestedTopicOf = (log: CommitLog["Service"], store: RetentionParts["store"], topic: TopicState) => {
   const { topicId } = topic
-  if (!log.state.snapshots.includes(topicId)) return Effect.succeed({ topicId, startOffsets: [] })
-  return findRetainedStarts({ store, state: () => log.state, steadyMs: log.steadyMs }, topic).pipe(
-    Effect.map((startOffsets) => ({ topicId, startOffsets })),
-    Effect.mapError(unavailable)
-  )
+  if (!log.state.snapshots.includes(topicId)) return Effect.succeed<RequestedTopic>({ topicId, startOffsets: [] })
+  const starts = findRetainedStarts({ store, state: () => log.state, steadyMs: log.steadyMs }, topic)
+  return Effect.mapBoth(starts, { onSuccess: (startOffsets) => ({ topicId, startOffsets }), onFailure: unavailable })
 }
 
 /** Submits the request, after waiting for other pending snapshots. Returns the id of the snapshot that has the name. */

@@ -12,7 +12,7 @@
  * - If there is no quorum, the commit and all later outstanding ones fail. The sequencer may know of a copy whose
  *   acknowledgement never reached the author, so the other copies are reported as missing.
  */
-import { Clock, Deferred, Effect, Fiber, Layer, type Scope } from "effect"
+import { Clock, Deferred, Effect, Fiber, Layer } from "effect"
 import { CommitLog } from "#core/log/commit-log.ts"
 import { SegmentCommits } from "#core/log/segment-commits.ts"
 import { MiB } from "#core/model/byte-units.ts"
@@ -50,19 +50,24 @@ interface PutRelayOptions extends RelayOptions {
 
 export const layer = (options: PutRelayOptions) => Layer.effect(QuorumLanePath, make(options))
 
-interface PutRelay extends PutRelayOptions {
-  readonly store: SegmentStore["Service"]
-  readonly commits: SegmentCommits["Service"]
-  readonly status: QuorumStatus["Service"]
-  readonly state: CommitLog["Service"]["state"]
-  readonly directory: PeerDirectory["Service"]
-  readonly links: PeerLinks["Service"]
-  readonly scope: Scope.Scope
-  readonly clock: Clock.Clock
-  readonly outcomes: { stored: number; refused: number; failed: number }
-  /** The agent that last refused or failed a relayed PUT. */
-  avoided: { readonly session: string; readonly untilMs: number } | undefined
-}
+const openRelay = Effect.fnUntraced(function* (options: PutRelayOptions) {
+  return {
+    ...options,
+    store: yield* SegmentStore,
+    commits: yield* SegmentCommits,
+    status: yield* QuorumStatus,
+    state: (yield* CommitLog).state,
+    directory: yield* PeerDirectory,
+    links: yield* PeerLinks,
+    scope: yield* Effect.scope,
+    clock: yield* Clock.Clock,
+    outcomes: { stored: 0, refused: 0, failed: 0 },
+    /** The agent that last refused or failed a relayed PUT. */
+    avoided: undefined as { readonly session: string; readonly untilMs: number } | undefined
+  }
+})
+
+type PutRelay = Effect.Success<ReturnType<typeof openRelay>>
 
 type KnownBucket = Pick<BucketStatus, "name" | "region" | "writes" | "putMs">
 type MeasuredBucket = KnownBucket & { readonly putMs: number }
@@ -74,19 +79,7 @@ interface Route {
 }
 
 export const make = Effect.fnUntraced(function* (options: PutRelayOptions) {
-  const relay: PutRelay = {
-    ...options,
-    store: yield* SegmentStore,
-    commits: yield* SegmentCommits,
-    status: yield* QuorumStatus,
-    state: (yield* CommitLog).state,
-    directory: yield* PeerDirectory,
-    links: yield* PeerLinks,
-    scope: yield* Effect.scope,
-    clock: yield* Clock.Clock,
-    outcomes: { stored: 0, refused: 0, failed: 0 },
-    avoided: undefined
-  }
+  const relay = yield* openRelay(options)
   yield* (yield* Metrics).observe("meridian_forwarded_puts", () =>
     Object.entries(relay.outcomes).map(([outcome, value]) => ({ value, attributes: { outcome } }))
   )

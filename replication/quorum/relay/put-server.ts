@@ -35,30 +35,26 @@ export interface RelayOptions {
 
 export const layer = (options: RelayOptions) => Layer.effect(RelayedPuts, make(options))
 
-interface Server extends RelayOptions {
-  readonly status: QuorumStatus["Service"]
-  readonly scope: Scope.Scope
-  readonly clock: Clock.Clock
-  readonly budget: Budget
-  readonly rate: TokenBucket
-  /** The acknowledged copies, by object key. */
-  readonly stored: BoundedMap<string, { readonly bucket: string; readonly segmentBytes: number }>
-  readonly listeners: Array<() => void>
-}
-
-export const make = Effect.fnUntraced(function* (
-  options: RelayOptions
-): Effect.fn.Return<RelayedPuts, never, QuorumStatus | Scope.Scope> {
-  const server: Server = {
+const openServer = Effect.fnUntraced(function* (options: RelayOptions) {
+  return {
     ...options,
     status: yield* QuorumStatus,
     scope: yield* Effect.scope,
     clock: yield* Clock.Clock,
     budget: new Budget(relayLimits.relayedBytesInFlight),
     rate: new TokenBucket(relayLimits.relayedBytesPerSecond),
-    stored: new BoundedMap(relayLimits.relayedCopiesRemembered),
-    listeners: []
+    /** The acknowledged copies, by object key. */
+    stored: new BoundedMap<string, { bucket: string; segmentBytes: number }>(relayLimits.relayedCopiesRemembered),
+    listeners: new Array<() => void>()
   }
+})
+
+type Server = Effect.Success<ReturnType<typeof openServer>>
+
+export const make = Effect.fnUntraced(function* (
+  options: RelayOptions
+): Effect.fn.Return<RelayedPuts, never, QuorumStatus | Scope.Scope> {
+  const server = yield* openServer(options)
   return {
     put: (put) => Effect.flatten(Effect.uninterruptible(start(server, put))),
     quorumOf: (segment) => quorumOf(server, segment),
