@@ -16,6 +16,9 @@ export type Result<O extends Operation> = Store[O] extends
   ? A
   : never
 
+/** The operations of a store that responds at once: in memory, or on the SQLite thread. */
+export type SyncOperations = { readonly [O in Operation]: (...args: Arguments<O>) => Result<O> }
+
 /** Each class has its own connections, so that one kind of work cannot queue behind another (call-classes.ts). */
 export type CallClass = "append" | "member" | "request" | "bulk-write" | "bulk-read" | "bulk-delete"
 
@@ -73,6 +76,10 @@ const NAMES = Object.keys(OPERATIONS) as ReadonlyArray<Operation>
 
 /** If one of these operations fails or times out, it has certainly had no effect. */
 export const READ_OPERATIONS: ReadonlySet<string> = new Set(NAMES.filter((name) => OPERATIONS[name].kind === "read"))
+
+/** Returns the outcome of a call that got no response. Opening a store counts as a read. */
+export const outcomeOf = (operation: string): MetadataError["outcome"] =>
+  operation === "open" || READ_OPERATIONS.has(operation) ? "definite" : "indefinite"
 
 export const makeStoreFromCalls = (
   call: <O extends Operation>(operation: O, args: Arguments<O>) => Effect<Result<O>, MetadataError>

@@ -7,17 +7,17 @@
 import { Effect } from "effect"
 import { limits } from "#core/model/limits.ts"
 import { type MetadataCalls, MetadataError, type MetadataStore } from "#core/ports/metadata-store.ts"
-import { decorated, READ_OPERATIONS } from "./store-calls.ts"
+import { decorated, outcomeOf } from "./store-calls.ts"
 
 /** The only function that turns an adapter's calls into a `MetadataStore`. */
 export const withTimeouts = (calls: MetadataCalls): MetadataStore["Service"] =>
-  decorated(calls, (operation, call) =>
-    Effect.timeoutOrElse(call, {
-      duration: limits.metadataHungMs,
-      orElse: () => {
-        const cause = new Error(`no response within ${limits.metadataHungMs} ms`)
-        const outcome = READ_OPERATIONS.has(operation) ? "definite" : "indefinite"
-        return Effect.fail(new MetadataError({ reason: "TimedOut", outcome, operation, cause }))
-      }
-    })
-  ) as MetadataStore["Service"]
+  decorated(calls, (operation, call) => withTimeout(call, operation, limits.metadataHungMs)) as MetadataStore["Service"]
+
+export const withTimeout = <A>(call: Effect.Effect<A, MetadataError>, operation: string, timeoutMs: number) =>
+  Effect.timeoutOrElse(call, {
+    duration: timeoutMs,
+    orElse: () => {
+      const cause = new Error(`no response within ${timeoutMs} ms`)
+      return Effect.fail(new MetadataError({ reason: "TimedOut", outcome: outcomeOf(operation), operation, cause }))
+    }
+  })

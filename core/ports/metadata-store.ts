@@ -330,6 +330,8 @@ export class MetadataStore extends Context.Service<MetadataStore, MetadataCalls 
   "meridian/core/ports/MetadataStore"
 ) {}
 
+type Call<A> = Effect.Effect<A, MetadataError>
+
 /** The calls that an adapter implements. */
 export interface MetadataCalls {
   /**
@@ -337,7 +339,7 @@ export interface MetadataCalls {
    * row with this seq already exists. The existing row may come from an earlier attempt to insert this same row, so the
    * caller must read it to find out. An append never waits for the append of another slot.
    */
-  readonly append: (row: NewRow) => Effect.Effect<"appended" | "taken", MetadataError>
+  readonly append: (row: NewRow) => Call<"appended" | "taken">
   /**
    * Returns the rows with seq > after, in ascending order. It returns at most `limit` rows (<=
    * portLimits.logRowsPerRead) and about 16 MiB of entries, but at least one row if any exists.
@@ -346,49 +348,49 @@ export interface MetadataCalls {
     readonly shard: number
     readonly after: number
     readonly limit: number
-  }) => Effect.Effect<ReadonlyArray<LogRow>, MetadataError>
+  }) => Call<ReadonlyArray<LogRow>>
   /** Waits until no failover can lose these rows, which `read` marked as unconfirmed. Fails if any of them is gone. */
-  readonly confirm: (rows: RowSpan & { readonly shard: number }) => Effect.Effect<void, MetadataError>
+  readonly confirm: (rows: RowSpan & { readonly shard: number }) => Call<void>
   /** Deletes those of the listed rows that exist, provided that all rows of the anchor exist. It is idempotent. */
-  readonly discard: (strays: StrayRows) => Effect.Effect<void, MetadataError>
+  readonly discard: (strays: StrayRows) => Call<void>
   /**
    * Makes sure that later calls do not reach a primary that has already been replaced. After a promotion without a
    * safe gap, such a server may respond to reads, and its log looks as if it had lost rows. The call can take seconds. If a
    * replaced primary is known to be running, the call returns a message for the operator.
    */
-  readonly verifyPrimary: Effect.Effect<string | undefined, MetadataError>
+  readonly verifyPrimary: Call<string | undefined>
   /** Returns an id that changes with every failover or crash that may have lost acknowledged writes. */
-  readonly serverId: Effect.Effect<string, MetadataError>
+  readonly serverId: Call<string>
   /**
    * Returns the seq and nonce of the newest row, which may be unconfirmed or behind a hole. The read is linearizable,
    * and `CommitLog.barrier` relies on it.
    */
-  readonly tail: (shard: number) => Effect.Effect<LogTail, MetadataError>
+  readonly tail: (shard: number) => Call<LogTail>
   /** Reads the database's clock, in milliseconds since 1970. */
-  readonly now: Effect.Effect<number, MetadataError>
+  readonly now: Call<number>
   /**
    * Deletes the oldest rows with seq <= through, and returns how many it deleted, which is 0 only if none is left. It
    * stops at portLimits.logRowsPerTrim rows, or at the row that reaches portLimits.logBytesPerTrim. It is idempotent. It
    * never deletes rows with `isKept`, or the newest row of a shard, because the tail must stay readable.
    */
-  readonly trim: (options: { readonly shard: number; readonly through: number }) => Effect.Effect<number, MetadataError>
+  readonly trim: (options: { readonly shard: number; readonly through: number }) => Call<number>
   /**
    * Deletes rows with seq > after, newest first and at most portLimits.logRowsPerTrim, and returns how many it deleted.
    * It is only for `meridian metadata recover`, because rows after a hole can never be applied.
    */
-  readonly cut: (options: { readonly shard: number; readonly after: number }) => Effect.Effect<number, MetadataError>
+  readonly cut: (options: { readonly shard: number; readonly after: number }) => Call<number>
   /**
    * Writes one chunk with put-if-absent. Chunks may be written in any order. It is idempotent, because the log and the
    * seq determine a checkpoint. Chunks are small, so that a large checkpoint gets through a slow network and a writer
    * can resume after an interruption.
    */
-  readonly writeCheckpointChunk: (chunk: CheckpointChunk) => Effect.Effect<void, MetadataError>
+  readonly writeCheckpointChunk: (chunk: CheckpointChunk) => Call<void>
   /** Lists the complete checkpoints, newest first. */
-  readonly checkpoints: (shard: number) => Effect.Effect<ReadonlyArray<CheckpointInfo>, MetadataError>
+  readonly checkpoints: (shard: number) => Call<ReadonlyArray<CheckpointInfo>>
   /** Returns undefined if the chunk does not exist. */
   readonly readCheckpointChunk: (
     options: Pick<CheckpointChunk, "shard" | "seq" | "chunk">
-  ) => Effect.Effect<Uint8Array | undefined, MetadataError>
+  ) => Call<Uint8Array | undefined>
   /**
    * Deletes chunks of checkpoints with a seq below `before`, oldest first and at most
    * `portLimits.checkpointChunksPerDelete`, and returns how many it deleted. It is idempotent. If `which` is
@@ -396,21 +398,17 @@ export interface MetadataCalls {
    * is skipped. A checkpoint that becomes complete during the call may still be deleted, so a writer must not discard
    * the previous checkpoint.
    */
-  readonly deleteCheckpoints: (options: DeleteCheckpoints) => Effect.Effect<number, MetadataError>
+  readonly deleteCheckpoints: (options: DeleteCheckpoints) => Call<number>
   /**
    * Writes at most portLimits.indexPagesPerWrite pages, with put-if-absent on (topic id, partition, base offset). It is
    * idempotent.
    */
-  readonly writeIndexPages: (pages: ReadonlyArray<IndexPage>) => Effect.Effect<void, MetadataError>
+  readonly writeIndexPages: (pages: ReadonlyArray<IndexPage>) => Call<void>
   /** Finds one page. The default purpose is `request`. */
   readonly findIndexPage: (
-    options: {
-      readonly topicId: Uuid
-      readonly partition: number
-      readonly query: IndexPageQuery
-    },
+    options: Pick<IndexPage, "topicId" | "partition"> & { readonly query: IndexPageQuery },
     purpose?: ReadPurpose
-  ) => Effect.Effect<IndexPage | undefined, MetadataError>
+  ) => Call<IndexPage | undefined>
   /**
    * Returns a list of pages, sorted by offset, for each of at most portLimits.indexRangesPerRead ranges. The result may
    * cover only the first ranges, but covers at least one. Its last list may be incomplete if `isFullPageRead` is true.
@@ -420,69 +418,63 @@ export interface MetadataCalls {
   readonly readIndexPages: (
     ranges: ReadonlyArray<IndexPageRange>,
     purpose?: ReadPurpose
-  ) => Effect.Effect<ReadonlyArray<ReadonlyArray<IndexPage>>, MetadataError>
+  ) => Call<ReadonlyArray<ReadonlyArray<IndexPage>>>
   /**
    * Deletes the next portLimits.indexPagesPerDelete pages of a purged topic, in order of partition and offset. Returns
    * the last deleted page, or undefined if there was none. Passing that page as `after` saves the database from
    * scanning the rows that are already deleted.
    */
-  readonly deleteIndexPages: (
-    topicId: Uuid,
-    after?: IndexPageCursor
-  ) => Effect.Effect<IndexPageCursor | undefined, MetadataError>
+  readonly deleteIndexPages: (topicId: Uuid, after?: IndexPageCursor) => Call<IndexPageCursor | undefined>
   /**
    * Deletes the partition's pages that extend beyond the offset, and returns how many it deleted. A recovery uses it to
    * remove the pages of records whose log rows were lost. Pages that start at `toOffset` or later are kept.
    */
-  readonly cutIndexPages: (at: PageCut) => Effect.Effect<number, MetadataError>
+  readonly cutIndexPages: (at: PageCut) => Call<number>
   /**
    * Deletes the pages that end at or before the offset of their partition, for at most portLimits.indexRangesPerDelete
    * partitions. It deletes each partition's first pages first, and at most portLimits.indexPagesPerDelete pages in all.
    * A call deletes at least one page or completes at least one partition. `deletePagesBefore`
    * (core/log/tail/bulk-pages.ts) continues until every partition is complete.
    */
-  readonly deleteIndexPagesBefore: (below: ReadonlyArray<PartitionOffset>) => Effect.Effect<DeletedPages, MetadataError>
+  readonly deleteIndexPagesBefore: (below: ReadonlyArray<PartitionOffset>) => Call<DeletedPages>
   /**
    * Writes at most portLimits.segmentListsPerWrite lists, with put-if-absent on (shard, bucket set, period, through
    * seq). It is idempotent.
    */
-  readonly writeSegmentLists: (lists: ReadonlyArray<SegmentList>) => Effect.Effect<void, MetadataError>
+  readonly writeSegmentLists: (lists: ReadonlyArray<SegmentList>) => Call<void>
   /**
    * Returns the lists for periods in [fromMs, beforeMs), in order of period and through seq, starting after `after`. It
    * returns at most `limit` lists (<= portLimits.segmentListsPerRead) and about 16 MiB, but at least one list if any
    * exists.
    */
-  readonly segmentLists: (
-    query: SegmentListQuery,
-    purpose?: ReadPurpose
-  ) => Effect.Effect<ReadonlyArray<SegmentList>, MetadataError>
+  readonly segmentLists: (query: SegmentListQuery, purpose?: ReadPurpose) => Call<ReadonlyArray<SegmentList>>
   /**
    * Applies at most portLimits.segmentListsPerWrite changes, which must have different keys. Each change is atomic, but
    * a failed call may have applied only some of them. It is idempotent.
    */
-  readonly shrinkSegmentLists: (changes: ReadonlyArray<ShrunkList>) => Effect.Effect<void, MetadataError>
+  readonly shrinkSegmentLists: (changes: ReadonlyArray<ShrunkList>) => Call<void>
   /** Records progress. The value only moves forward, so a lower value is ignored. */
-  readonly noteProgress: (note: ProgressNote) => Effect.Effect<void, MetadataError>
+  readonly noteProgress: (note: ProgressNote) => Call<void>
   /** Returns the recorded progress, or 0 if there is none. */
-  readonly progress: (name: string) => Effect.Effect<number, MetadataError>
+  readonly progress: (name: string) => Call<number>
   /** Returns the next portLimits.rowsPerLoad notes after this name, in the database's own order of names. */
-  readonly progressNotes: (after?: string) => Effect.Effect<ReadonlyArray<ProgressNote>, MetadataError>
+  readonly progressNotes: (after?: string) => Call<ReadonlyArray<ProgressNote>>
   /** Returns the next portLimits.rowsPerLoad agents after this node id, in order. */
-  readonly knownAgents: (after?: number) => Effect.Effect<ReadonlyArray<KnownAgent>, MetadataError>
+  readonly knownAgents: (after?: number) => Call<ReadonlyArray<KnownAgent>>
   /** It is idempotent, and only for a recovery. A failed call may have loaded the first rows. */
-  readonly load: (loaded: LoadedRows) => Effect.Effect<void, MetadataError>
+  readonly load: (loaded: LoadedRows) => Call<void>
   /**
    * Deletes at most portLimits.rowsPerClear rows of one table, and returns how many it deleted. At 0, all tables of this
    * interface are empty, except for the progress notes. It is only for a recovery that loads the archive.
    */
-  readonly clear: Effect.Effect<number, MetadataError>
+  readonly clear: Call<number>
   /**
    * Records a shard's note. The stored note only moves forward: a note with a lower epoch, or with the same epoch and a
    * lower `trimmedSeq`, is ignored.
    */
-  readonly noteShard: (note: ShardNote) => Effect.Effect<void, MetadataError>
+  readonly noteShard: (note: ShardNote) => Call<void>
   /** Returns the notes, sorted by shard. */
-  readonly shardNotes: Effect.Effect<ReadonlyArray<ShardNote>, MetadataError>
+  readonly shardNotes: Call<ReadonlyArray<ShardNote>>
   /**
    * Registers the agent for `ttlMs` from now, and returns its node id. A name keeps its node id forever. `taken` means
    * that another session with that name has an unexpired membership, and that nothing was changed. A membership counts
@@ -491,32 +483,32 @@ export interface MetadataCalls {
    *
    * A `ttlMs` of 0, here and in `renew`, leaves a row that is expired even if the database's clock is later set back.
    */
-  readonly register: (agent: AgentRegistration, ttlMs: number) => Effect.Effect<number | "taken", MetadataError>
+  readonly register: (agent: AgentRegistration, ttlMs: number) => Call<number | "taken">
   /** Extends the membership by `ttlMs`. Returns `superseded` if another session has taken the name. */
   readonly renew: (
     agent: Pick<AgentRecord, "nodeId" | "name" | "session">,
     ttlMs: number
-  ) => Effect.Effect<"renewed" | "superseded", MetadataError>
+  ) => Call<"renewed" | "superseded">
   /** Ends the membership immediately, after a clean shutdown. It does nothing if the session has been superseded. */
-  readonly deregister: (agent: Pick<AgentRegistration, "name" | "session">) => Effect.Effect<void, MetadataError>
+  readonly deregister: (agent: Pick<AgentRegistration, "name" | "session">) => Call<void>
   /** Returns the last registration of a name, even if its membership has expired, or undefined if there was none. */
-  readonly agentNamed: (name: string) => Effect.Effect<AgentRecord | undefined, MetadataError>
+  readonly agentNamed: (name: string) => Call<AgentRecord | undefined>
   /**
    * Returns the live agents in node id order. A membership that expires more than portLimits.membershipEndMaxMs from
    * now counts as expired, because it was created while the clock was ahead.
    */
-  readonly agents: Effect.Effect<ReadonlyArray<AgentRecord>, MetadataError>
+  readonly agents: Call<ReadonlyArray<AgentRecord>>
   /** Records copies for repair. It is idempotent. Once a copy has been recorded as damaged, it stays damaged. */
-  readonly recordMissingCopies: (copies: ReadonlyArray<MissingCopy>) => Effect.Effect<void, MetadataError>
+  readonly recordMissingCopies: (copies: ReadonlyArray<MissingCopy>) => Call<void>
   /** Returns at most `limit` missing copies, in order of (segmentId, bucket), starting after `after`. */
   readonly missingCopies: (options: {
     readonly after?: Pick<MissingCopy, "segmentId" | "bucket">
     readonly limit: number
-  }) => Effect.Effect<ReadonlyArray<MissingCopy>, MetadataError>
+  }) => Call<ReadonlyArray<MissingCopy>>
   /**
    * Returns the damaged copies of these segments, in any order. It accepts at most portLimits.deleteKeysMax segments.
    */
-  readonly damagedCopies: (segmentIds: ReadonlyArray<Uuid>) => Effect.Effect<ReadonlyArray<MissingCopy>, MetadataError>
+  readonly damagedCopies: (segmentIds: ReadonlyArray<Uuid>) => Call<ReadonlyArray<MissingCopy>>
   /**
    * Deletes the rows of these copies from the table of missing copies. It is idempotent. A row that is marked as
    * damaged is deleted only if the caller also passes `isDamaged` for it, because the row may have been marked after
@@ -524,5 +516,5 @@ export interface MetadataCalls {
    */
   readonly forgetMissingCopies: (
     copies: ReadonlyArray<Pick<MissingCopy, "segmentId" | "bucket" | "isDamaged">>
-  ) => Effect.Effect<void, MetadataError>
+  ) => Call<void>
 }

@@ -12,17 +12,14 @@ import { refusal } from "./failure.ts"
 import { type PostgresServers } from "./servers.ts"
 import { readReplication } from "./statements.ts"
 
+type ReplicationRow = Record<"waitsFor" | "connected" | "setup", string> &
+  Record<"region" | "failoverSeconds", string | null>
+
 export const queryReplication = async (
   run: Run,
   servers: PostgresServers
-): Promise<Replication & { readonly setup: string; readonly failoverSeconds: string | null }> => {
-  const row = rowsOf<{
-    waitsFor: string
-    connected: string
-    region: string | null
-    setup: string
-    failoverSeconds: string | null
-  }>(await run(readReplication))[0]!
+): Promise<Replication & Pick<ReplicationRow, "setup" | "failoverSeconds">> => {
+  const row = rowsOf<ReplicationRow>(await run(readReplication))[0]!
   return { ...row, connected: JSON.parse(row.connected), region: row.region ?? servers.primaryRegion }
 }
 

@@ -19,8 +19,7 @@ interface Waiter {
 const closed = (): PostgresFailure => refusal("Unavailable", "the database is closed", "statement")
 
 export class ConnectionPool {
-  private readonly openOne: () => Promise<PostgresConnection>
-  private readonly max: number
+  private readonly options: { readonly open: () => Promise<PostgresConnection>; readonly max: number }
   private readonly all = new Set<PostgresConnection>()
   /**
    * The idle connections, with the most recently used one last. The last connection is reused first, so that surplus
@@ -36,9 +35,8 @@ export class ConnectionPool {
   private openAgainAtMs = 0
   private isClosed = false
 
-  constructor(options: { readonly open: () => Promise<PostgresConnection>; readonly max: number }) {
-    this.openOne = options.open
-    this.max = options.max
+  constructor(options: ConnectionPool["options"]) {
+    this.options = options
   }
 
   /**
@@ -82,7 +80,7 @@ export class ConnectionPool {
   /** Adds a connection that was opened elsewhere, or closes it if the pool is full. */
   adopt(connection: PostgresConnection): void {
     this.prune()
-    if (this.isClosed || this.all.size + this.opening >= this.max) return void connection.close()
+    if (this.isClosed || this.all.size + this.opening >= this.options.max) return void connection.close()
     this.all.add(connection)
     this.give(connection)
   }
@@ -142,24 +140,21 @@ export class ConnectionPool {
   private grow(): void {
     this.prune()
     if (this.isClosed || (this.all.size > 0 && performance.now() < this.openAgainAtMs)) return
-    while (this.waiters.size > this.opening && this.all.size + this.opening < this.max) void this.open()
+    while (this.waiters.size > this.opening && this.all.size + this.opening < this.options.max) void this.open()
   }
 
   private async open(): Promise<void> {
     this.opening += 1
     try {
-      const connection = await this.openOne()
+      const connection = await this.options.open()
       this.opening -= 1
       this.openAgainAtMs = 0
       this.adopt(connection)
     } catch (error) {
       this.opening -= 1
       this.prune()
-      if (this.all.size > 0) {
-        this.openAgainAtMs = performance.now() + metadataStoreLimits.postgresReconnectMaxMs
-        return
-      }
-      for (const waiter of this.waiters) waiter.reject(error as PostgresFailure)
+      if (this.all.size > 0) this.openAgainAtMs = performance.now() + metadataStoreLimits.postgresReconnectMaxMs
+      else for (const waiter of this.waiters) waiter.reject(error as PostgresFailure)
     }
   }
 

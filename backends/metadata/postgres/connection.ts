@@ -20,7 +20,9 @@ import {
   refusal,
   statementFailure,
   unconfirmedFailure,
-  UNDEFINED_TABLE
+  UNDEFINED_TABLE,
+  timeoutFailure,
+  codeOf
 } from "./failure.ts"
 import { logIn, type Opening, type PostgresServer, type RawConnection } from "./login.ts"
 import { sessionStatements, type Statement, withServerKey } from "./statements.ts"
@@ -84,9 +86,9 @@ export class PostgresConnection {
   idleSinceMs = 0
   /** The time at which the pending statement was sent. Undefined if no statement is pending. */
   sentAtMs: number | undefined
+  isUsable = true
   private readonly client: pg.Client
   private readonly socket: Socket
-  private isGone = false
   /**
    * True if the server has sent a notice that it committed the current statement without a standby's confirmation. The
    * notice arrives before the statement's response.
@@ -103,7 +105,7 @@ export class PostgresConnection {
       if (isUnconfirmed(notice)) this.wasUnconfirmed = true
     })
     raw.onLost((cause) => {
-      this.isGone = true
+      this.isUsable = false
       this.cut?.(cause)
     })
   }
@@ -116,13 +118,13 @@ export class PostgresConnection {
       opening.socket?.destroy()
     }
     options.signal.addEventListener("abort", abandon)
+    const connect = async (): Promise<PostgresConnection> => {
+      const raw = await logIn(server, opening)
+      return new PostgresConnection(server, raw, await setUpSession(raw, server, options))
+    }
+    const late = `${addressOf(server)} did not respond within ${options.timeoutMs} ms (${server.field}): check that it is reachable from this machine`
     try {
-      return await withinMs(options.timeoutMs, openWith(server, options, opening), () =>
-        refusal(
-          "Unavailable",
-          `${addressOf(server)} did not respond within ${options.timeoutMs} ms (${server.field}): check that it is reachable from this machine`
-        )
-      )
+      return await withinMs(options.timeoutMs, connect(), () => refusal("Unavailable", late))
     } catch (error) {
       abandon()
       throw connectFailure(error, server)
@@ -148,13 +150,9 @@ export class PostgresConnection {
     return this.isUsable
   }
 
-  get isUsable(): boolean {
-    return !this.isGone
-  }
-
   /** Sends the statement and waits up to `timeoutMs` for its result. Rejects with a PostgresFailure. */
   run(statement: Statement, values: ReadonlyArray<unknown>, timeoutMs: number): Promise<StatementResult> {
-    if (this.isGone)
+    if (!this.isUsable)
       return Promise.reject(refusal("Unavailable", `the connection to ${addressOf(this.server)} is closed`))
     return new Promise((resolve, reject) => {
       const end = (): void => {
@@ -167,11 +165,8 @@ export class PostgresConnection {
         if (failure.scope !== "statement") this.destroy()
         reject(failure)
       }
-      const timer = setTimeout(
-        () => fail(lostFailure(statement.name, this.server, { kind: "timeout", waitedMs: timeoutMs })),
-        timeoutMs
-      )
-      this.cut = (cause) => fail(lostFailure(statement.name, this.server, { kind: "lost", cause }))
+      const timer = setTimeout(() => fail(timeoutFailure(statement.name, this.server, timeoutMs)), timeoutMs)
+      this.cut = (cause) => fail(lostFailure(statement.name, this.server, cause))
       this.sentAtMs = performance.now()
       this.wasUnconfirmed = false
       query(this.client, this.facts, statement, values).then(
@@ -183,16 +178,16 @@ export class PostgresConnection {
         // The driver also reports a lost connection as a failed query. The `cut` callback handles that case and reports
         // the connection as lost.
         (error: unknown) =>
-          this.isGone ? this.cut?.(error) : fail(statementFailure(error, statement.name, this.server))
+          this.isUsable ? fail(statementFailure(error, statement.name, this.server)) : this.cut?.(error)
       )
     })
   }
 
   /** Closes the connection: cleanly if it is idle, and by force otherwise. Resolves when the socket is closed. */
   async close(): Promise<void> {
-    if (this.isGone) return
+    if (!this.isUsable) return
     const closed = new Promise<void>((resolve) => void this.socket.once("close", () => resolve()))
-    this.isGone = true
+    this.isUsable = false
     if (this.sentAtMs === undefined) void this.client.end().catch(() => undefined)
     else this.cutOff(new Error("the store was closed"))
     const timer = setTimeout(() => this.socket.destroy(), metadataStoreLimits.postgresCloseMs)
@@ -208,18 +203,9 @@ export class PostgresConnection {
   }
 
   private destroy(): void {
-    this.isGone = true
+    this.isUsable = false
     this.socket.destroy()
   }
-}
-
-const openWith = async (
-  server: PostgresServer,
-  options: OpenOptions,
-  opening: Opening
-): Promise<PostgresConnection> => {
-  const raw = await logIn(server, opening)
-  return new PostgresConnection(server, raw, await setUpSession(raw, server, options))
 }
 
 /** Sets up the session and returns the facts about the server. Rejects if the server is unsuitable. */
@@ -270,12 +256,10 @@ const sendToDatabase = async (
   statements: ReadonlyArray<Statement>
 ): Promise<FirstRows> => {
   const identityQuery = databaseId === undefined ? [] : [sessionStatements.identity]
-  const firstRows = await sendBatch(client, [...statements, ...identityQuery]).catch(
-    (error: { readonly code?: string }) => {
-      if (error.code === UNDEFINED_TABLE) return []
-      throw error
-    }
-  )
+  const firstRows = await sendBatch(client, [...statements, ...identityQuery]).catch((error: unknown) => {
+    if (codeOf(error) === UNDEFINED_TABLE) return []
+    throw error
+  })
   if (databaseId === undefined || firstRows.at(-1)?.["databaseId"] === databaseId) return firstRows
   throw refusal(
     "Misconfigured",
@@ -288,11 +272,8 @@ type FirstRows = ReadonlyArray<Record<string, unknown> | undefined>
 
 /** Sends session statements as one batch, in one round trip. Returns the first row of each result. */
 const sendBatch = async (client: pg.Client, statements: ReadonlyArray<Statement>): Promise<FirstRows> => {
-  const response: unknown = await client.query(statements.map(({ sql }) => sql).join("; "))
-  const results = (Array.isArray(response) ? response : [response]) as ReadonlyArray<
-    pg.QueryResult<Record<string, unknown>>
-  >
-  return results.map(({ rows }) => rows[0])
+  const response = await client.query<Record<string, unknown>>(statements.map(({ sql }) => sql).join("; "))
+  return [response].flat().map(({ rows }) => rows[0])
 }
 
 const query = async (
@@ -317,15 +298,8 @@ const query = async (
   return { rows: found, count: found.length, durationMs, serverKey }
 }
 
-const withinMs = async <A>(durationMs: number, work: Promise<A>, late: () => Error): Promise<A> => {
-  let timer: NodeJS.Timeout | undefined
-  const timeout = new Promise<never>((_resolve, reject) => {
-    timer = setTimeout(() => reject(late()), durationMs)
-  })
-  work.catch(() => undefined)
-  try {
-    return await Promise.race([work, timeout])
-  } finally {
-    clearTimeout(timer)
-  }
+const withinMs = <A>(durationMs: number, work: Promise<A>, late: () => Error): Promise<A> => {
+  const { promise: timeout, reject } = Promise.withResolvers<never>()
+  const timer = setTimeout(() => reject(late()), durationMs)
+  return Promise.race([work, timeout]).finally(() => clearTimeout(timer))
 }

@@ -9,8 +9,9 @@
  *   up to the caller.
  * - An interrupted call sends no more statements, but it does not cancel the statement that is running.
  */
+import { setTimeout as sleep } from "node:timers/promises"
 import { type Arguments, type Operation, type Result } from "#backends/metadata/store-calls.ts"
-import { Effect } from "effect"
+import { Effect, Exit } from "effect"
 import { pauseAfter } from "#core/model/backoff.ts"
 import { limits } from "#core/model/limits.ts"
 import { metadataStoreLimits } from "#backends/metadata/limits.ts"
@@ -60,60 +61,49 @@ export class PostgresDatabase {
   }
 
   call<A>(options: CallOptions, body: Body<A>): Effect.Effect<A, MetadataError> {
-    return Effect.promise((signal) => this.perform(options, body, signal)).pipe(
-      Effect.flatMap((outcome) => ("error" in outcome ? Effect.fail(outcome.error) : Effect.succeed(outcome.value)))
-    )
+    return Effect.flatten(Effect.promise((signal) => this.perform(options, body, signal)))
   }
 
-  /** Returns expected failures as values. Rejects only on a programming error. */
+  /** Rejects only on a programming error. */
   private async perform<A>(
     options: CallOptions,
     body: Body<A>,
     signal: AbortSignal
-  ): Promise<{ readonly value: A } | { readonly error: MetadataError }> {
+  ): Promise<Exit.Exit<A, MetadataError>> {
+    const { operation, kind, callClass = "request", timeoutMs = limits.metadataTimeoutMs, afterStatement } = options
     const call: Call = {
-      callClass: options.callClass ?? "request",
-      deadlineMs: performance.now() + (options.timeoutMs ?? limits.metadataTimeoutMs),
+      callClass,
+      deadlineMs: performance.now() + timeoutMs,
       signal,
-      afterStatement: options.afterStatement,
+      afterStatement,
       hasWritten: false
     }
-    if (this.callsInFlight >= metadataStoreLimits.metadataRequestsInFlight) {
-      return {
-        error: errorOf(
-          options,
-          call,
-          refusal("Unavailable", `${this.callsInFlight} calls are already waiting for the database`)
-        )
-      }
-    }
-    this.callsInFlight += 1
+    const othersInFlight = this.callsInFlight++
     try {
-      return { value: await body((statement, ...values) => this.runUntilDone(call, statement, values), signal) }
-    } catch (failure) {
-      if (!(failure instanceof PostgresFailure)) throw failure
-      return { error: errorOf(options, call, failure) }
+      if (othersInFlight >= metadataStoreLimits.metadataRequestsInFlight)
+        throw refusal("Unavailable", `${othersInFlight} calls are already waiting for the database`)
+      return Exit.succeed(await body((statement, ...values) => this.runUntilDone(call, statement, values), signal))
+    } catch (cause) {
+      if (!(cause instanceof PostgresFailure)) throw cause
+      const outcome =
+        kind === "write" && (call.hasWritten || cause.outcome === "indefinite") ? "indefinite" : "definite"
+      return Exit.fail(new MetadataError({ reason: cause.reason, outcome, operation, cause }))
     } finally {
       this.callsInFlight -= 1
     }
   }
 
-  private async runUntilDone(
-    call: Call,
-    statement: Statement,
-    values: ReadonlyArray<unknown>
-  ): Promise<StatementResult> {
+  private async runUntilDone(call: Call, statement: Statement, values: ReadonlyArray<unknown>) {
     for (let retries = 0; ; retries += 1) {
       try {
         const result = await this.runOnce(call, statement, values)
         if (statement.kind === "write") call.hasWritten = true
         return result
       } catch (error) {
-        const failure = error as PostgresFailure
-        const mayRetry =
-          failure instanceof PostgresFailure && failure.shouldRetry && retries < metadataStoreLimits.postgresRetriesMax
-        if (!mayRetry) throw failure
-        await pause(retries)
+        const { postgresRetriesMax, postgresRetryPauseMs: maxMs } = metadataStoreLimits
+        if (!(error instanceof PostgresFailure && error.shouldRetry) || retries >= postgresRetriesMax) throw error
+        // The backoff is random, so that statements that conflicted do not conflict again immediately.
+        await sleep(Math.random() * pauseAfter(retries + 1, { firstMs: maxMs / 40, maxMs }))
       }
     }
   }
@@ -154,18 +144,4 @@ interface Call {
   readonly afterStatement: AfterStatement | undefined
   /** True once a write statement of this call has succeeded. */
   hasWritten: boolean
-}
-
-/** The backoff is random, so that statements that conflicted do not conflict again immediately. */
-const pause = (retries: number): Promise<void> => {
-  const maxMs = metadataStoreLimits.postgresRetryPauseMs
-  const longestMs = pauseAfter(retries + 1, { firstMs: maxMs / 40, maxMs })
-  return new Promise((resolve) => {
-    setTimeout(resolve, Math.random() * longestMs)
-  })
-}
-
-const errorOf = ({ operation, kind }: CallOptions, call: Call, failure: PostgresFailure): MetadataError => {
-  const outcome = kind === "write" && (call.hasWritten || failure.outcome === "indefinite") ? "indefinite" : "definite"
-  return new MetadataError({ reason: failure.reason, outcome, operation, cause: failure })
 }

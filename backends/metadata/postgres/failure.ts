@@ -33,13 +33,7 @@ export class PostgresFailure extends Error {
   /** The SQLSTATE, if the error came from the server. */
   readonly code: string | undefined
 
-  constructor(options: {
-    readonly reason: MetadataError["reason"]
-    readonly outcome: MetadataError["outcome"]
-    readonly scope: FailureScope
-    readonly message: string
-    readonly code?: string | undefined
-  }) {
+  constructor(options: Pick<PostgresFailure, "reason" | "outcome" | "scope" | "message"> & { code?: string }) {
     super(options.message)
     this.reason = options.reason
     this.outcome = options.outcome
@@ -82,83 +76,51 @@ const DISK_FULL = "53100"
 /** Classifies a failure that occurred while connecting, before any statement was sent. */
 export const connectFailure = (error: unknown, server: ServerName): PostgresFailure => {
   if (error instanceof PostgresFailure) return error
-  const failure = (reason: MetadataError["reason"], message: string, code?: string): PostgresFailure =>
-    new PostgresFailure({ reason, outcome: "definite", scope: "server", message, code })
-  const code = codeOf(error)
-  const at = addressOf(server)
-  const field = `(${server.field})`
-  const known = code === undefined ? undefined : CONNECT_MESSAGES[code]?.(server, at, field, textOf(error))
-  if (known !== undefined) return failure(known[0], known[1], code)
-  if (isSqlState(code)) return failure(reasonOf(code), `${at} refused the connection ${field}: ${textOf(error)}`, code)
-  return code !== undefined && isTlsCode(code)
-    ? new UnverifiedServer(
-        `the certificate of ${at} is not trusted ${field}: ${textOf(error)}; ${code === "ERR_TLS_CERT_ALTNAME_INVALID" ? WRONG_HOST_FIX : UNKNOWN_CA_FIX}`
-      )
-    : failure("Unavailable", `cannot connect to ${at} ${field}: ${textOf(error)}`)
+  const code = codeOf(error) ?? ""
+  const [at, field, text] = [addressOf(server), `(${server.field})`, textOf(error)]
+  const known = connectMessages(server, text)[code]
+  if (known !== undefined || isSqlState(code)) {
+    const message = known ?? `${at} refused the connection ${field}: ${text}`
+    const reason = isSqlState(code) ? reasonOf(code) : "Unavailable"
+    return new PostgresFailure({ reason, outcome: "definite", scope: "server", message, code })
+  }
+  if (!isTlsCode(code)) return refusal("Unavailable", `cannot connect to ${at} ${field}: ${text}`)
+  const fix = code === "ERR_TLS_CERT_ALTNAME_INVALID" ? WRONG_HOST_FIX : UNKNOWN_CA_FIX
+  return new UnverifiedServer(`the certificate of ${at} is not trusted ${field}: ${text}; ${fix}`)
 }
 
 const WRONG_HOST_FIX = "use a host name that the certificate lists, or verify only its CA with sslmode=verify-ca"
 const UNKNOWN_CA_FIX = "specify its CA certificate with sslrootcert=FILE, or accept any server with sslmode=require"
 
-type ConnectMessage = (
-  server: ServerName,
-  at: string,
-  field: string,
-  reason: string
-) => readonly [reason: MetadataError["reason"], message: string]
-
-const nothingListens: ConnectMessage = (_server, at, field) => [
-  "Unavailable",
-  `nothing is listening at ${at} ${field}: start the database, or correct the host and port`
-]
-const unknownHost: ConnectMessage = ({ host }, _at, field) => [
-  "Unavailable",
-  `the host name "${host}" cannot be resolved ${field}: correct the name`
-]
-const unreachable: ConnectMessage = (_server, at, field) => [
-  "Unavailable",
-  `there is no network route to ${at} ${field}: correct the host and port, or check the network`
-]
-const refusedUser: ConnectMessage = ({ user }, at, field) => [
-  "Misconfigured",
-  `${at} rejected the password of user "${user}" ${field}: correct the user name or the password`
-]
-
-const CONNECT_MESSAGES: Readonly<Record<string, ConnectMessage>> = {
-  ECONNREFUSED: nothingListens,
-  ENOTFOUND: unknownHost,
-  EAI_AGAIN: unknownHost,
-  EHOSTUNREACH: unreachable,
-  ENETUNREACH: unreachable,
-  "28P01": refusedUser,
-  // The server's message gives the cause: an unknown user, no matching entry in `pg_hba.conf` (for example, no entry
-  // for connections without TLS), or a rejected certificate or token.
-  [INVALID_AUTHORIZATION]: ({ user }, at, field, reason) => [
-    "Misconfigured",
-    `${at} denied access to user "${user}" ${field}: ${reason}`
-  ],
-  "3D000": ({ database }, at, field) => [
-    "Misconfigured",
-    `the database "${database}" does not exist at ${at} ${field}: create it (CREATE DATABASE ${quoteName(database)}), or correct the name`
-  ],
-  [TOO_MANY_CONNECTIONS]: (_server, at, field) => [
-    "Unavailable",
-    `${at} has reached its connection limit ${field}: raise max_connections, or run fewer agents`
-  ],
-  "57P03": (_server, at, field) => [
-    "Unavailable",
-    `${at} is starting up or shutting down ${field}: the connection will be retried`
-  ],
-  "42501": ({ user, database }, at, field) => [
-    "Misconfigured",
-    `user "${user}" may not connect to the database "${database}" at ${at} ${field}: ` +
+/** Returns the message for each errno and SQLSTATE whose fix is known. */
+const connectMessages = (server: ServerName, text: string): Readonly<Record<string, string>> => {
+  const { host, user, database } = server
+  const [address, field] = [addressOf(server), `(${server.field})`]
+  const at = `${address} ${field}`
+  const unknownHost = `the host name "${host}" cannot be resolved ${field}: correct the name`
+  const noRoute = `there is no network route to ${at}: correct the host and port, or check the network`
+  return {
+    ECONNREFUSED: `nothing is listening at ${at}: start the database, or correct the host and port`,
+    ENOTFOUND: unknownHost,
+    EAI_AGAIN: unknownHost,
+    EHOSTUNREACH: noRoute,
+    ENETUNREACH: noRoute,
+    "28P01": `${address} rejected the password of user "${user}" ${field}: correct the user name or the password`,
+    // The server's message gives the cause: an unknown user, no matching entry in `pg_hba.conf` (for example, no entry
+    // for connections without TLS), or a rejected certificate or token.
+    [INVALID_AUTHORIZATION]: `${address} denied access to user "${user}" ${field}: ${text}`,
+    "3D000": `the database "${database}" does not exist at ${at}: create it (CREATE DATABASE ${quoteName(database)}), or correct the name`,
+    [TOO_MANY_CONNECTIONS]: `${address} has reached its connection limit ${field}: raise max_connections, or run fewer agents`,
+    "57P03": `${address} is starting up or shutting down ${field}: the connection will be retried`,
+    "42501":
+      `user "${user}" may not connect to the database "${database}" at ${at}: ` +
       `GRANT CONNECT ON DATABASE ${quoteName(database)} TO ${quoteName(user)}`
-  ]
+  }
 }
 
 /** Classifies an error that the server returned for a statement. */
 export const statementFailure = (error: unknown, statement: string, server: ServerName): PostgresFailure => {
-  const code = codeOf(error)
+  const code = codeOf(error) ?? ""
   if (!isSqlState(code)) {
     // A response arrived but could not be parsed, for example because a number was too large. The statement has been
     // executed.
@@ -210,34 +172,24 @@ export const replacedMessage = (server: ServerName): string =>
   "its data is out of date; make it a standby of the new primary. " +
   "If you have restored it on purpose, or the promotion was a mistake, stop the other primary and restart the agents"
 
-/** The failure for a statement that was sent, and whose connection was then lost or timed out. */
-export const lostFailure = (
-  statement: string,
-  server: ServerName,
-  why: { readonly kind: "lost"; readonly cause: unknown } | { readonly kind: "timeout"; readonly waitedMs: number }
-): PostgresFailure =>
-  new PostgresFailure({
-    reason: why.kind === "timeout" ? "TimedOut" : "Unavailable",
-    outcome: "indefinite",
-    scope: "connection",
-    message:
-      why.kind === "timeout"
-        ? `${addressOf(server)} did not respond to ${statement} within ${why.waitedMs} ms`
-        : `the connection to ${addressOf(server)} was lost during ${statement}: ${textOf(why.cause)}`
-  })
+/** The failure for a statement that was sent, and whose connection was then lost. */
+export const lostFailure = (statement: string, server: ServerName, cause: unknown): PostgresFailure => {
+  const message = `the connection to ${addressOf(server)} was lost during ${statement}: ${textOf(cause)}`
+  return new PostgresFailure({ reason: "Unavailable", outcome: "indefinite", scope: "connection", message })
+}
 
-/** A notice or warning that a server sends in addition to a result. */
-interface Notice {
-  /** The function in the server's source code that raised the notice. */
-  readonly routine?: string | undefined
+export const timeoutFailure = (statement: string, server: ServerName, waitedMs: number): PostgresFailure => {
+  const message = `${addressOf(server)} did not respond to ${statement} within ${waitedMs} ms`
+  return new PostgresFailure({ reason: "TimedOut", outcome: "indefinite", scope: "connection", message })
 }
 
 /**
  * Returns whether the notice reports that a commit's wait for its synchronous standby was cancelled. Only the name of
- * the reporting function identifies this notice: its code (01000) is shared by all warnings, and its text depends on
- * the server's language.
+ * the reporting function (`routine`) identifies this notice: its code (01000) is shared by all warnings, and its text
+ * depends on the server's language.
  */
-export const isUnconfirmed = ({ routine }: Notice): boolean => routine === "SyncRepWaitForLSN"
+export const isUnconfirmed = ({ routine }: { readonly routine?: string | undefined }): boolean =>
+  routine === "SyncRepWaitForLSN"
 
 /** The failure for a statement that was committed only on this server, and would be lost in a failover. */
 export const unconfirmedFailure = (statement: string, server: ServerName): PostgresFailure =>
@@ -265,7 +217,7 @@ export const addressOf = ({ host, port }: Pick<ServerName, "host" | "port">): st
 
 export const quoteName = (name: string): string => `"${name.replaceAll('"', '""')}"`
 
-const codeOf = (error: unknown): string | undefined => {
+export const codeOf = (error: unknown): string | undefined => {
   const code = (error as { readonly code?: unknown } | null)?.code
   return typeof code === "string" ? code : undefined
 }
@@ -276,10 +228,10 @@ const textOf = (error: unknown): string => {
   return text === "" ? (codeOf(error) ?? "no reason given") : text
 }
 
-const isSqlState = (code: string | undefined): code is string => code !== undefined && /^[0-9A-Z]{5}$/.test(code)
+const isSqlState = (code: string): boolean => /^[0-9A-Z]{5}$/.test(code)
 
 /** Returns whether the error is an error response from the server. */
-export const isRefusal = (error: unknown): boolean => isSqlState(codeOf(error))
+export const isRefusal = (error: unknown): boolean => isSqlState(codeOf(error) ?? "")
 
 const isTlsCode = (code: string): boolean =>
   code.startsWith("ERR_TLS_") || code.includes("CERT") || code.startsWith("UNABLE_TO_")
@@ -291,23 +243,12 @@ const isTlsCode = (code: string): boolean =>
  * - 57014: the statement may have been cancelled while its commit was waiting for other servers.
  * - XX…, and any code that a newer server may add.
  */
-const DEFINITE_CODES: ReadonlySet<string> = new Set(["40001", "40002", "40P01", "25006", "57P03"])
-const DEFINITE_CLASSES: ReadonlySet<string> = new Set([
-  "0A",
-  "21",
-  "22",
-  "23",
-  "26",
-  "28",
-  "3D",
-  "3F",
-  "42",
-  "53",
-  "54",
-  "55"
-])
+const DEFINITE_CODES = ["40001", "40002", "40P01", "25006", "57P03"]
+const DEFINITE_CLASSES = ["0A", "21", "22", "23", "26", "28", "3D", "3F", "42", "53", "54", "55"]
 
-const isDefinite = (code: string): boolean => DEFINITE_CODES.has(code) || DEFINITE_CLASSES.has(code.slice(0, 2))
+const isDefinite = (code: string): boolean => DEFINITE_CODES.includes(code) || isInClass(code, DEFINITE_CLASSES)
+
+const isInClass = (code: string, classes: ReadonlyArray<string>): boolean => classes.includes(code.slice(0, 2))
 
 /**
  * A server that runs out of space for its write-ahead log crashes immediately. The commit that it was writing may
@@ -321,34 +262,14 @@ const mayHaveCrashed = (code: string, error: unknown): boolean =>
 const reasonOf = (code: string): MetadataError["reason"] => {
   if (code === DISK_FULL) return "StorageFull"
   if (code === "XX001" || code === "XX002") return "Corrupt"
-  switch (code.slice(0, 2)) {
-    // These classes report a violated constraint or an invalid value. No correct call can cause either.
-    case "22":
-    case "23":
-      return "Corrupt"
-    case "0A":
-    case "28":
-    case "3D":
-    case "3F":
-    case "42":
-      return "Misconfigured"
-    default:
-      return code === "57014" ? "TimedOut" : "Unavailable"
-  }
+  // These classes report a violated constraint or an invalid value. No correct call can cause either.
+  if (isInClass(code, ["22", "23"])) return "Corrupt"
+  if (isInClass(code, ["0A", "28", "3D", "3F", "42"])) return "Misconfigured"
+  return code === "57014" ? "TimedOut" : "Unavailable"
 }
 
 const scopeOf = (code: string): FailureScope => {
   if (code === READ_ONLY) return "server"
-  switch (code.slice(0, 2)) {
-    case "08":
-    case "57":
-    // The next two classes report a prepared statement that no longer exists, or whose result type was changed by a
-    // migration.
-    case "0A":
-    case "26":
-    case "XX":
-      return "connection"
-    default:
-      return "statement"
-  }
+  // 0A and 26 report a prepared statement that no longer exists, or whose result type was changed by a migration.
+  return isInClass(code, ["08", "57", "0A", "26", "XX"]) ? "connection" : "statement"
 }

@@ -23,8 +23,7 @@ import { historyStatements } from "./statements.ts"
 import { groupsWithin } from "#core/model/collections/sized-groups.ts"
 
 export const historyOperations = {
-  writeCheckpointChunk: async (run, written) => {
-    const { shard, seq, chunk, chunkCount, body } = written
+  writeCheckpointChunk: async (run, { shard, seq, chunk, chunkCount, body }) => {
     await run(historyStatements.writeCheckpointChunk, shard, seq, chunk, chunkCount, body.length, body)
   },
   checkpoints: async (run, shard) => rowsOf<CheckpointInfo>(await run(historyStatements.checkpoints, shard)),
@@ -45,10 +44,8 @@ export const historyOperations = {
   },
   findIndexPage: async (run, { topicId, partition, query }) =>
     rowsOf<IndexPage>(await findPage(run, topicId, partition, query)).at(0),
-  cutIndexPages: async (run, { topicId, partition, offset, toOffset = Number.MAX_SAFE_INTEGER }) => {
-    const { count } = await run(historyStatements.cutIndexPages, topicId, partition, offset, toOffset)
-    return count
-  },
+  cutIndexPages: async (run, { topicId, partition, offset, toOffset = Number.MAX_SAFE_INTEGER }) =>
+    (await run(historyStatements.cutIndexPages, topicId, partition, offset, toOffset)).count,
   deleteIndexPages: async (run, topicId, { partition, baseOffset } = BEFORE_FIRST_PAGE) => {
     const values = [topicId, partition, baseOffset, portLimits.indexPagesPerDelete]
     return lastPageOf(rowsOf<IndexPageCursor>(await run(historyStatements.deleteIndexPages, ...values)))
@@ -59,11 +56,8 @@ export const historyOperations = {
       await run(historyStatements.deleteSegmentLists, ...columnsOf(emptied, ...LIST_KEY, "countBefore"))
     const shorter = changes.filter(({ segmentCount }) => segmentCount > 0)
     for (const some of splitBySize(shorter, ({ list }) => list)) {
-      await run(
-        historyStatements.shrinkSegmentLists,
-        ...columnsOf(some, ...LIST_KEY, "countBefore"),
-        ...contentsOf(some)
-      )
+      const keys = columnsOf(some, ...LIST_KEY, "countBefore")
+      await run(historyStatements.shrinkSegmentLists, ...keys, ...contentsOf(some))
     }
   },
   writeSegmentLists: async (run, lists) => {
@@ -77,12 +71,9 @@ export const historyOperations = {
     const { segmentLists } = historyStatements
     return rowsOf<SegmentList>(await run(segmentLists, shard, bucketSet, fromMs, beforeMs, ...place, ...bounds))
   },
-  noteProgress: async (run, note) => {
-    await run(historyStatements.noteProgress, note.name, note.value)
-  },
+  noteProgress: async (run, { name, value }) => void (await run(historyStatements.noteProgress, name, value)),
   progress: async (run, name) => Number((await run(historyStatements.progress, name)).rows[0]?.["value"] ?? 0),
-  noteShard: async (run, note) => {
-    const { shard, epoch, holder, holderRegion, homeRegion, trimmedSeq } = note
+  noteShard: async (run, { shard, epoch, holder, holderRegion, homeRegion, trimmedSeq }) => {
     await run(historyStatements.noteShard, shard, epoch, holder, holderRegion, homeRegion, trimmedSeq)
   },
   shardNotes: async (run) => rowsOf<ShardNote>(await run(historyStatements.shardNotes))

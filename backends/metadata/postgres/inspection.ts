@@ -2,7 +2,6 @@
  * Inspects a database server for operators: its version, the schema, the user's permissions, the clock and the latency.
  */
 import { Effect } from "effect"
-import { limits } from "#core/model/limits.ts"
 import { type DatabaseServer } from "#core/ports/database-servers.ts"
 import { type DatabaseRegions } from "#core/ports/database-survival.ts"
 import { type MetadataError } from "#core/ports/metadata-store.ts"
@@ -15,7 +14,7 @@ import { TABLES } from "./migrations.ts"
 import { type SchemaState, readSchemaState } from "./migrator.ts"
 import { expectsRegionGoal, type RegionConfig } from "./region-config.ts"
 import { readDatabaseRegions, requireClusterRegions } from "./configure-regions.ts"
-import { PostgresServers } from "./servers.ts"
+import { type PostgresServers, openServers } from "./servers.ts"
 import { logStatements, sessionStatements } from "./statements.ts"
 
 export interface Inspection {
@@ -53,37 +52,32 @@ const TAIL_READS = 5
 
 /** Returns the state of each server, in the given order. Only a comparison of all servers reveals a replaced primary. */
 export const survey = (all: ReadonlyArray<PostgresServer>): Effect.Effect<ReadonlyArray<DatabaseServer>> =>
-  Effect.acquireUseRelease(
-    Effect.sync(() => new PostgresServers(all)),
-    (servers) => Effect.promise(() => servers.survey().then(() => servers.describe())),
-    (servers) => Effect.promise(() => servers.close())
+  Effect.scoped(
+    Effect.flatMap(openServers(all), (servers) => Effect.promise(() => servers.survey().then(() => servers.describe())))
   )
 
 /** Inspects the server without changing anything. */
 export const inspect = (server: PostgresServer, wanted: RegionConfig): Effect.Effect<Inspection, MetadataError> =>
-  Effect.acquireUseRelease(
-    Effect.sync(() => new PostgresServers([server])),
-    (servers) =>
-      new PostgresDatabase(servers).call({ operation: "inspect", kind: "read" }, async (run) => {
-        const schema = await readSchemaState(run)
-        const facts = servers.facts
-        if (facts === undefined) throw refusal("Unavailable", "the server was lost while it was inspected")
-        const isUsable = schema.version >= schema.versionKnown
-        return {
-          version: facts.version,
-          isEncrypted: facts.isEncrypted,
-          isPooled: facts.isPooled,
-          schema,
-          permissionsMissing: isUsable ? await permissionsMissing(run) : [],
-          mayMigrate: isUsable || (await run(sessionStatements.mayCreateTables)).rows[0]?.["mayCreate"] === true,
-          survival: facts.dialect.name === "cockroachdb" ? await inspectSurvival(run, wanted) : undefined,
-          replication: facts.dialect.name === "postgres" ? await inspectReplication(run, servers) : undefined,
-          clockDifferenceMs: await clockDifferenceMs(run),
-          tailMs: isUsable ? await measureTailMs(run) : undefined
-        }
-      }),
-    (servers) => Effect.promise(() => servers.close())
-  )
+  Effect.flatMap(openServers([server]), (servers) =>
+    new PostgresDatabase(servers).call({ operation: "inspect", kind: "read" }, async (run) => {
+      const schema = await readSchemaState(run)
+      const facts = servers.facts
+      if (facts === undefined) throw refusal("Unavailable", "the server was lost while it was inspected")
+      const isUsable = schema.version >= schema.versionKnown
+      return {
+        version: facts.version,
+        isEncrypted: facts.isEncrypted,
+        isPooled: facts.isPooled,
+        schema,
+        permissionsMissing: isUsable ? await permissionsMissing(run) : [],
+        mayMigrate: isUsable || (await run(sessionStatements.mayCreateTables)).rows[0]?.["mayCreate"] === true,
+        survival: facts.dialect.name === "cockroachdb" ? await inspectSurvival(run, wanted) : undefined,
+        replication: facts.dialect.name === "postgres" ? await inspectReplication(run, servers) : undefined,
+        clockDifferenceMs: await clockDifferenceMs(run),
+        tailMs: isUsable ? await measureTailMs(run) : undefined
+      }
+    })
+  ).pipe(Effect.scoped)
 
 const inspectReplication = async (run: Run, servers: PostgresServers): Promise<Replication> => {
   const { waitsFor, connected, region } = await queryReplication(run, servers)
@@ -125,5 +119,5 @@ const measureTailMs = async (run: Run): Promise<number> => {
     await run(logStatements.tail, 0)
     timesMs.push(performance.now() - startedAtMs)
   }
-  return timesMs.toSorted((left, right) => left - right)[Math.floor(TAIL_READS / 2)] ?? limits.metadataTimeoutMs
+  return timesMs.toSorted((left, right) => left - right)[Math.floor(TAIL_READS / 2)]!
 }

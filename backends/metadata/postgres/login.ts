@@ -17,10 +17,12 @@ import {
   type PostgresFailure,
   refusal,
   type ServerName,
-  UnverifiedServer
+  UnverifiedServer,
+  codeOf
 } from "./failure.ts"
 import { type PemSource, type PostgresSessionOptions } from "#core/ports/store-location.ts"
 import { parserOf } from "./types.ts"
+import { definedFields } from "#core/model/json.ts"
 
 /** A database server, as configured in the topology. */
 export interface PostgresServer extends ServerName, PostgresSessionOptions {
@@ -61,7 +63,8 @@ export const logIn = async (server: PostgresServer, opening: Opening): Promise<R
   const plain = (): Promise<RawConnection> => connect(server, opening, false)
   const encrypted = (): Promise<RawConnection> => connect(server, opening, loadTlsOptions(server))
   if (tls === "disable") return await plain()
-  if (tls === "allow") return await plain().catch((error: unknown) => (isRefused(error) ? encrypted() : reject(error)))
+  if (tls === "allow")
+    return await plain().catch((error: unknown) => (isRefused(error) ? encrypted() : Promise.reject(error as Error)))
   try {
     return await encrypted()
   } catch (error) {
@@ -75,19 +78,10 @@ export const logIn = async (server: PostgresServer, opening: Opening): Promise<R
   }
 }
 
-const reject = (error: unknown): never => {
-  throw error
-}
-
 /** Depending on `pg_hba.conf`, a server may accept a user only with TLS, or only without it. */
-const isRefused = (error: unknown): boolean =>
-  (error as { readonly code?: unknown } | null)?.code === INVALID_AUTHORIZATION
+const isRefused = (error: unknown): boolean => codeOf(error) === INVALID_AUTHORIZATION
 
-const connect = async (
-  server: PostgresServer,
-  opening: Opening,
-  ssl: ConnectionOptions | false
-): Promise<RawConnection> => {
+const connect = async (server: PostgresServer, opening: Opening, ssl: ConnectionOptions | false) => {
   if (opening.isOver) throw new Error("the connection attempt was abandoned")
   const socket = new Socket()
   opening.socket = socket
@@ -143,19 +137,13 @@ const resolvePassword = async (server: PostgresServer): Promise<string> => {
   )
 }
 
-const fetchPassword = async (
-  server: PostgresServer,
-  source: PasswordSource
-): Promise<Redacted.Redacted<string> | undefined> => {
+const fetchPassword = async (server: PostgresServer, source: PasswordSource): ReturnType<PasswordSource> => {
   try {
     return await source()
   } catch (error) {
-    const why = causeText(error)
+    const whose = `user "${server.user}" at ${addressOf(server)} (${server.field})`
     // The reason is `Unavailable` because the next connection attempt may get the password.
-    throw refusal(
-      "Unavailable",
-      `cannot get the password for user "${server.user}" at ${addressOf(server)} (${server.field}): ${why}`
-    )
+    throw refusal("Unavailable", `cannot get the password for ${whose}: ${causeText(error)}`)
   }
 }
 
@@ -166,8 +154,7 @@ const loadTlsOptions = (server: PostgresServer): ConnectionOptions => {
     try {
       return readFileSync(path)
     } catch (error) {
-      const why = causeText(error)
-      throw refusal("Misconfigured", `cannot read the ${parameter} file (${server.field}): ${why}`)
+      throw refusal("Misconfigured", `cannot read the ${parameter} file (${server.field}): ${causeText(error)}`)
     }
   }
   const cas =
@@ -185,8 +172,6 @@ const loadTlsOptions = (server: PostgresServer): ConnectionOptions => {
   return {
     rejectUnauthorized: isVerified,
     ...(server.tls === "verify-full" ? {} : { checkServerIdentity: () => undefined }),
-    ...(cas === undefined ? {} : { ca: cas }),
-    ...(cert === undefined ? {} : { cert }),
-    ...(key === undefined ? {} : { key })
+    ...definedFields({ ca: cas, cert, key })
   }
 }

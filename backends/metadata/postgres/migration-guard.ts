@@ -45,9 +45,7 @@ export const withGuard = async <A>(session: SchemaSession, work: (change: Change
   let extending: Promise<void> = Promise.resolve()
   const timer = setInterval(() => {
     extending = run(migrationStatements.keepGuard, holder).then(
-      ({ count }) => {
-        if (count === 0) isLost = true
-      },
+      ({ count }) => void (isLost ||= count === 0),
       // The next attempt to extend the guard may succeed. If all attempts fail, the guard expires.
       () => undefined
     )

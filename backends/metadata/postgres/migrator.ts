@@ -13,7 +13,7 @@ import { type SchemaSession, withGuard } from "./migration-guard.ts"
 import { bootstrapStatements, MIGRATIONS, migrationStatements, SCHEMA_VERSION, statementsOf } from "./migrations.ts"
 import { type RegionConfig } from "./region-config.ts"
 import { setRegions } from "./configure-regions.ts"
-import { historyStatements, sessionStatements, type Statement } from "./statements.ts"
+import { historyStatements, sessionStatements } from "./statements.ts"
 import { versionAt } from "#backends/metadata/schema-level.ts"
 
 export interface SchemaState {
@@ -35,12 +35,9 @@ export interface Migrated {
 }
 
 export const readSchemaState = async (run: Run): Promise<SchemaState> => {
-  const row = async (
-    statement: Statement,
-    ...values: ReadonlyArray<unknown>
-  ): Promise<Record<string, unknown> | undefined> => {
+  const row = async (...query: Parameters<Run>): Promise<Record<string, unknown> | undefined> => {
     try {
-      return (await run(statement, ...values)).rows[0]
+      return (await run(...query)).rows[0]
     } catch (error) {
       if (error instanceof PostgresFailure && error.code === UNDEFINED_TABLE) return undefined
       throw error

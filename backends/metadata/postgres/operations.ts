@@ -98,7 +98,7 @@ const logOperations = (database: PostgresDatabase, guard: AppendGuard, choosePar
       return database.servers.describeSecondPrimary()
     },
     serverId: async (run) => String((await run(logStatements.serverId)).rows[0]!["id"]),
-    tail: (run, shard) => tail(run, shard),
+    tail,
     now: async (run) => Number((await run(logStatements.now)).rows[0]?.["nowMs"]),
     cut: async (run, { shard, after }) => (await run(logStatements.cut, shard, after, portLimits.logRowsPerTrim)).count,
     trim: truncatingAtEnd(database, makeTrim())
@@ -122,12 +122,7 @@ const TRIM_ROWS_MARGIN = 16
 
 const IN_ROW = { append: logStatements.append, guardedAppend }
 
-const append = async (
-  run: Run,
-  row: NewRow,
-  guard: AppendGuard,
-  part: number | null
-): Promise<"appended" | "taken"> => {
+const append = async (run: Run, row: NewRow, guard: AppendGuard, part: number | null) => {
   const { shard, seq, epoch, nonce, prevNonce, isKept } = row
   const [statements, entry, body] =
     part === null ? [IN_ROW, row.entry, []] : [ringStatements, stubOf(row), [part, row.entry]]
@@ -159,9 +154,7 @@ const memberOperations = {
   register: (run, agent, ttlMs) => register(run, agent, ttlMs),
   renew: async (run, { nodeId, session }, ttlMs) =>
     (await run(memberStatements.renew, nodeId, session, ttlMs)).count === 1 ? "renewed" : "superseded",
-  deregister: async (run, { name, session }) => {
-    await run(memberStatements.leave, name, session)
-  },
+  deregister: async (run, { name, session }) => void (await run(memberStatements.leave, name, session)),
   agentNamed: async (run, name) => rowsOf<AgentRecord>(await run(memberStatements.agentNamed, name))[0],
   agents: async (run) => rowsOf<AgentRecord>(await run(memberStatements.agents))
 } satisfies Partial<Operations>
@@ -183,11 +176,8 @@ const register = async (run: Run, agent: AgentRegistration, ttlMs: number): Prom
     }
     if ((await run(memberStatements.agentNamed, name)).rows.length > 0) return "taken"
   }
-  throw refusal(
-    "Unavailable",
-    `could not assign a node id to ${name} in ${metadataStoreLimits.nodeIdAttemptsMax} attempts`,
-    "statement"
-  )
+  const message = `could not assign a node id to ${name} in ${metadataStoreLimits.nodeIdAttemptsMax} attempts`
+  throw refusal("Unavailable", message, "statement")
 }
 
 type MissingRow = Omit<MissingCopy, "isDamaged"> & { readonly isDamaged: boolean }

@@ -20,11 +20,13 @@ import { goalDurability } from "./durability-rule.ts"
 import { expectsRegionGoal, LOG_TTL_SQL, type RegionConfig } from "./region-config.ts"
 import { type Configured } from "./configure-regions.ts"
 
+type Configure = Effect.Effect<Configured, MetadataError>
+
 interface WatchParts {
   readonly wanted: RegionConfig
   readonly read: Effect.Effect<DatabaseRegions, MetadataError>
   /** Undefined if this agent must not change the schema. */
-  readonly configure: Effect.Effect<Configured, MetadataError> | undefined
+  readonly configure: Configure | undefined
 }
 
 const RUN_MIGRATE = "run `meridian metadata migrate`"
@@ -84,9 +86,7 @@ export class RegionConfigWatch {
       this.readWhy = messageOf(read.failure)
       if (this.failedReads !== metadataStoreLimits.regionsReadFailuresMax) return
       this.actual = undefined
-      return yield* logEvent("database.survival_goal_unknown", {
-        why: this.readWhy
-      })
+      return yield* logEvent("database.survival_goal_unknown", { why: this.readWhy })
     }
     this.failedReads = 0
     this.actual = read.success
@@ -99,10 +99,7 @@ export class RegionConfigWatch {
       : logEvent("database.region_tolerant")
   })
 
-  private readonly finish = Effect.fnUntraced(function* (
-    this: RegionConfigWatch,
-    configure: Effect.Effect<Configured, MetadataError>
-  ) {
+  private readonly finish = Effect.fnUntraced(function* (this: RegionConfigWatch, configure: Configure) {
     const backoff = { firstMs: metadataStoreLimits.regionsRetryMs, maxMs: metadataStoreLimits.regionsRetryMaxMs }
     let loggedTtlWhy: string | undefined
     for (let attempts = 1; ; attempts += 1) {
@@ -114,10 +111,7 @@ export class RegionConfigWatch {
       }
       if (logTtl.kind === "refused" && logTtl.why !== loggedTtlWhy) {
         loggedTtlWhy = logTtl.why
-        yield* logEvent("database.setting_not_applied", {
-          why: logTtl.why,
-          statement: LOG_TTL_SQL
-        })
+        yield* logEvent("database.setting_not_applied", { why: logTtl.why, statement: LOG_TTL_SQL })
       }
       this.unfinishedWhy = why
       this.isFirstAttempt = false

@@ -80,12 +80,7 @@ export const globalTableStatements: ReadonlyArray<Statement> = ["migrations", "d
  * The statements that shorten the garbage collection TTL of the log's tables. Otherwise, reads of the log would scan over
  * trimmed rows for hours, and every replica would keep hundreds of deleted checkpoints.
  */
-export const logTtlSteps: ReadonlyArray<{ readonly readZone: Statement; readonly shorten: Statement }> = Object.entries(
-  {
-    log: "commit_log",
-    checkpoints: "checkpoints"
-  }
-).map(([name, table]) => ({
+export const logTtlSteps = Object.entries({ log: "commit_log", checkpoints: "checkpoints" }).map(([name, table]) => ({
   // Its column `target` is the object whose zone configuration applies: the table, its database, or the default range.
   readZone: session(`SHOW ZONE CONFIGURATION FROM TABLE ${table}`, `${name}-zone`),
   shorten: change(`ALTER TABLE ${table} CONFIGURE ZONE USING gc.ttlseconds = 600`, `${name}-ttl`)

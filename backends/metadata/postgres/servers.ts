@@ -10,6 +10,7 @@
  * - A failover must not lead to a different database, so each new connection checks the database's id.
  * - This class never sends a statement twice.
  */
+import { Effect, type Scope } from "effect"
 import { type CallClass } from "#backends/metadata/call-classes.ts"
 import { metadataStoreLimits } from "#backends/metadata/limits.ts"
 import { type DatabaseServer, type DatabaseServerState } from "#core/ports/database-servers.ts"
@@ -24,6 +25,13 @@ interface ServerEvent {
   readonly event: EventName
   readonly fields: Readonly<Record<string, string>>
 }
+
+/** It does not connect yet. The connections close with the scope. */
+export const openServers = (all: ReadonlyArray<PostgresServer>): Effect.Effect<PostgresServers, never, Scope.Scope> =>
+  Effect.acquireRelease(
+    Effect.sync(() => new PostgresServers(all)),
+    (servers) => Effect.promise(() => servers.close())
+  )
 
 export class PostgresServers {
   private readonly endpoints: ReadonlyArray<Endpoint>
@@ -163,11 +171,7 @@ export class PostgresServers {
   }
 
   /** Tries each primary once. While there is none, it waits for the probes that may find one. */
-  private async withPrimary<A>(
-    callClass: CallClass,
-    deadlineMs: number,
-    use: (found: Endpoint) => Promise<A>
-  ): Promise<A> {
+  private async withPrimary<A>(callClass: CallClass, deadlineMs: number, use: (found: Endpoint) => Promise<A>) {
     let untried = this.endpoints
     for (;;) {
       const endpoint = choose(untried, callClass) ?? (await this.search(untried, callClass, deadlineMs))
@@ -187,11 +191,7 @@ export class PostgresServers {
   }
 
   /** Returns a server as soon as any probe finds one. Rejects when the probes that it started or joined have ended. */
-  private async search(
-    candidates: ReadonlyArray<Endpoint>,
-    callClass: CallClass,
-    deadlineMs: number
-  ): Promise<Endpoint> {
+  private async search(candidates: ReadonlyArray<Endpoint>, callClass: CallClass, deadlineMs: number) {
     const probes = candidates
       .filter((each) => !isPrimary(each) && (each.probing !== undefined || each.retryAtMs <= performance.now()))
       .map((endpoint) => ({ endpoint, probe: endpoint.probe() }))

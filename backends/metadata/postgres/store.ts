@@ -33,7 +33,7 @@ import { type RegionConfig } from "./region-config.ts"
 import { RegionConfigWatch } from "./region-config-watch.ts"
 import { configure, type Configured, readDatabaseRegions } from "./configure-regions.ts"
 import { makeServerPin } from "./server-pin.ts"
-import { PostgresServers } from "./servers.ts"
+import { openServers, type PostgresServers } from "./servers.ts"
 
 export interface PostgresOptions {
   /** At least one server, in order of preference. */
@@ -99,10 +99,7 @@ export interface Postgres {
 
 export const open = (options: PostgresOptions): Effect.Effect<Postgres, never, Scope.Scope> =>
   Effect.gen(function* () {
-    const servers = yield* Effect.acquireRelease(
-      Effect.sync(() => new PostgresServers(options.servers)),
-      (opened) => Effect.promise(() => opened.close())
-    )
+    const servers = yield* openServers(options.servers)
     const database = new PostgresDatabase(servers)
     const guard = new AppendGuard(servers)
     yield* watch(servers)
@@ -201,11 +198,7 @@ const changeSchema = <A>(
     }
   )
 
-const configureNow = (
-  database: PostgresDatabase,
-  options: PostgresOptions,
-  when: "if-due" | "always"
-): Effect.Effect<Configured, MetadataError> =>
+const configureNow = (database: PostgresDatabase, options: PostgresOptions, when: "if-due" | "always") =>
   changeSchema(database, options, (session) => configure(session, options.regionConfig, when))
 
 const watchRegions = Effect.fnUntraced(function* (

@@ -4,19 +4,13 @@
  * Every integer is checked to fit exactly into a double, and the dashes are removed from UUIDs. Parameters need no
  * conversion, because every placeholder has a cast in the SQL.
  */
+import pg from "pg"
 import { assert } from "#core/model/assert.ts"
 
 /** Returns the parser for a column, given the OID of its type. */
-export const parserOf = (typeId: number): ((text: string) => unknown) => PARSERS.get(typeId) ?? asText
+export const parserOf = (typeId: number): ((text: string) => unknown) => PARSERS[typeId] ?? asText
 
-const BOOL = 16
-const BYTEA = 17
-const INT8 = 20
-const INT2 = 21
-const INT4 = 23
-const FLOAT8 = 701
-const NUMERIC = 1700
-const UUID = 2950
+const OID = pg.types.builtins
 
 const asText = (text: string): string => text
 
@@ -40,14 +34,14 @@ const bytes = (text: string): Buffer =>
         "latin1"
       )
 
-const PARSERS: ReadonlyMap<number, (text: string) => unknown> = new Map<number, (text: string) => unknown>([
-  [BOOL, (text) => text === "t"],
-  [BYTEA, bytes],
-  [INT8, wholeNumber],
-  [INT2, wholeNumber],
-  [INT4, wholeNumber],
-  [FLOAT8, Number],
+const PARSERS: Readonly<Record<number, (text: string) => unknown>> = {
+  [OID.BOOL]: (text) => text === "t",
+  [OID.BYTEA]: bytes,
+  [OID.INT8]: wholeNumber,
+  [OID.INT2]: wholeNumber,
+  [OID.INT4]: wholeNumber,
+  [OID.FLOAT8]: Number,
   // `sum()` over integers returns NUMERIC.
-  [NUMERIC, wholeNumber],
-  [UUID, (text) => text.replaceAll("-", "")]
-])
+  [OID.NUMERIC]: wholeNumber,
+  [OID.UUID]: (text) => text.replaceAll("-", "")
+}

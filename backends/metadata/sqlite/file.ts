@@ -57,10 +57,8 @@ export class OpenedFile {
 
   private changedPath(): string | undefined {
     if (!isSame(this.identity, readIdentity(this.file))) return this.file
-    if (this.walIdentity !== undefined && !isSame(this.walIdentity, readIdentity(walOf(this.file)))) {
-      return walOf(this.file)
-    }
-    return undefined
+    const wal = walOf(this.file)
+    return this.walIdentity === undefined || isSame(this.walIdentity, readIdentity(wal)) ? undefined : wal
   }
 }
 

@@ -16,10 +16,9 @@ import type {
   IndexPageCursor,
   IndexPageQuery,
   IndexPageRange,
-  SegmentList,
-  SegmentListQuery
+  SegmentList
 } from "#core/ports/metadata-store.ts"
-import type { Operations } from "./messages.ts"
+import type { SyncOperations } from "../store-calls.ts"
 import { inTransaction, prepareAll, rowsOf, rowOf } from "./open.ts"
 
 type HistoryStatements = Record<keyof typeof SQL, StatementSync>
@@ -136,24 +135,18 @@ export const historyOperations = (database: DatabaseSync, statements = prepareAl
           statements.writeSegmentList.run(shard, bucketSet, periodMs, throughSeq, segmentCount, list)
         }
       }),
-    segmentLists: (query) => segmentLists(statements, query),
-    noteProgress: ({ name, value }) => {
-      statements.noteProgress.run(name, value)
+    segmentLists: ({ shard, bucketSet, fromMs, beforeMs, after, limit }) => {
+      const place = [after?.periodMs ?? -1, after?.throughSeq ?? 0]
+      const found = statements.segmentLists.iterate(shard, bucketSet, fromMs, beforeMs, ...place, limit)
+      const lists = found.map((row) => rowOf<SegmentList>(row)!)
+      return firstWithin(lists, metadataStoreLimits.segmentListBytesPerRead, ({ list }) => list.length)
     },
+    noteProgress: ({ name, value }) => void statements.noteProgress.run(name, value),
     progress: (name) => Number(statements.progress.get(name)?.["value"] ?? 0),
-    noteShard: ({ shard, epoch, holder, holderRegion, homeRegion, trimmedSeq }) => {
-      statements.noteShard.run(shard, epoch, holder, holderRegion, homeRegion, trimmedSeq)
-    },
+    noteShard: ({ shard, epoch, holder, holderRegion, homeRegion, trimmedSeq }) =>
+      void statements.noteShard.run(shard, epoch, holder, holderRegion, homeRegion, trimmedSeq),
     shardNotes: () => rowsOf(statements.shardNotes.all())
-  }) satisfies Partial<Operations>
-
-const segmentLists = (statements: HistoryStatements, query: SegmentListQuery): Array<SegmentList> => {
-  const { shard, bucketSet, fromMs, beforeMs, after, limit } = query
-  const place = [after?.periodMs ?? -1, after?.throughSeq ?? 0]
-  const found = statements.segmentLists.iterate(shard, bucketSet, fromMs, beforeMs, ...place, limit)
-  const lists = found.map((row) => rowOf<SegmentList>(row)!)
-  return firstWithin(lists, metadataStoreLimits.segmentListBytesPerRead, ({ list }) => list.length)
-}
+  }) satisfies Partial<SyncOperations>
 
 function* readRange(statements: HistoryStatements, range: IndexPageRange): Generator<IndexPage> {
   const { topicId, partition, fromOffset, toOffset, pagesMax, search } = range

@@ -2,7 +2,7 @@
  * The messages between the agent's thread and the database thread. They are plain data, and large buffers are
  * transferred instead of copied.
  */
-import type { Arguments, Operation, Result } from "#backends/metadata/store-calls.ts"
+import type { Operation } from "#backends/metadata/store-calls.ts"
 
 /** The thread's `workerData`. */
 export interface SqliteOptions {
@@ -21,9 +21,6 @@ export interface FileIdentity {
   readonly device: bigint
   readonly inode: bigint
 }
-
-/** The operations of `MetadataStore`, in the synchronous form in which the database thread runs them. */
-export type Operations = { readonly [O in Operation]: (...args: Arguments<O>) => Result<O> }
 
 export interface Request {
   readonly id: number

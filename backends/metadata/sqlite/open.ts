@@ -43,21 +43,29 @@ export const openDatabase = (options: SqliteOptions): DatabaseSync => {
   }
 }
 
-const SQLITE_PERM = 3
-const SQLITE_BUSY = 5
-const SQLITE_LOCKED = 6
-const SQLITE_READONLY = 8
-const SQLITE_CORRUPT = 11
-const SQLITE_FULL = 13
-const SQLITE_CANTOPEN = 14
-const SQLITE_AUTH = 23
-const SQLITE_NOTADB = 26
-const SQLITE_CONSTRAINT = 19
-const SQLITE_TOOBIG = 18
+/**
+ * SQLite's primary result codes. After a `definite` error, the statement has had no effect. After any other error, such
+ * as a full disk or an I/O error, it may have been partly applied.
+ */
+const RESULT_CODES = {
+  3: { name: "PERM", reason: "Misconfigured", outcome: "definite" },
+  5: { name: "BUSY", reason: "Unavailable", outcome: "definite" },
+  6: { name: "LOCKED", reason: "Unavailable", outcome: "definite" },
+  8: { name: "READONLY", reason: "Misconfigured", outcome: "definite" },
+  11: { name: "CORRUPT", reason: "Corrupt", outcome: "indefinite" },
+  13: { name: "FULL", reason: "StorageFull", outcome: "indefinite" },
+  14: { name: "CANTOPEN", reason: "Unavailable", outcome: "definite" },
+  18: { name: "TOOBIG", reason: "Unavailable", outcome: "definite" },
+  19: { name: "CONSTRAINT", reason: "Corrupt", outcome: "definite" },
+  23: { name: "AUTH", reason: "Misconfigured", outcome: "definite" },
+  26: { name: "NOTADB", reason: "Corrupt", outcome: "definite" },
+  other: { name: "OTHER", reason: "Unavailable", outcome: "indefinite" }
+} as const
 
-/** Returns SQLite's primary result code, or 0 if the error does not come from SQLite. */
-const primaryCodeOf = (error: unknown): number =>
-  Number((error as { readonly errcode?: unknown } | null)?.errcode ?? 0) & 0xff
+const resultCodeOf = (error: unknown) => {
+  const primary = Number((error as { readonly errcode?: unknown } | null)?.errcode ?? 0) & 0xff
+  return RESULT_CODES[primary as keyof typeof RESULT_CODES] ?? RESULT_CODES.other
+}
 
 /**
  * Converts the error of a statement to a `Failure`. A failed read is always `definite`, which means that it had no
@@ -65,32 +73,13 @@ const primaryCodeOf = (error: unknown): number =>
  */
 export const failureOf = (error: unknown, kind: "read" | "write"): Failure => {
   if (error instanceof SqliteFailure) return error.failure
-  const primary = primaryCodeOf(error)
-  const text = causeText(error)
-  const message = explain(primary, text)
-  const outcome = kind === "read" || DEFINITE.has(primary) ? "definite" : "indefinite"
-  return { reason: REASONS.get(primary) ?? "Unavailable", outcome, message }
+  const { name, reason, outcome } = resultCodeOf(error)
+  return { reason, outcome: kind === "read" ? "definite" : outcome, message: explain(name, causeText(error)) }
 }
 
-/**
- * After these errors, the statement has had no effect. After any other error, such as a full disk or an I/O error, it
- * may have been partly applied.
- */
-const DEFINITE: ReadonlySet<number> = new Set([
-  SQLITE_PERM,
-  SQLITE_BUSY,
-  SQLITE_LOCKED,
-  SQLITE_READONLY,
-  SQLITE_CANTOPEN,
-  SQLITE_TOOBIG,
-  SQLITE_CONSTRAINT,
-  SQLITE_AUTH,
-  SQLITE_NOTADB
-])
-
-const explain = (code: number, text: string): string => {
-  if (code === SQLITE_FULL) return `${FULL_DISK} (${text})`
-  return code === SQLITE_CORRUPT ? `the file is damaged or incomplete (${text}). ${REPLACE_FILE}` : text
+const explain = (name: string, text: string): string => {
+  if (name === "FULL") return `${FULL_DISK} (${text})`
+  return name === "CORRUPT" ? `the file is damaged or incomplete (${text}). ${REPLACE_FILE}` : text
 }
 
 const REPLACE_FILE =
@@ -99,17 +88,7 @@ const REPLACE_FILE =
 
 const FULL_DISK = "disk full: free up space on the disk of the metadata database, or move its file to a larger disk"
 
-const REASONS: ReadonlyMap<number, Failure["reason"]> = new Map([
-  [SQLITE_FULL, "StorageFull"],
-  [SQLITE_PERM, "Misconfigured"],
-  [SQLITE_READONLY, "Misconfigured"],
-  [SQLITE_AUTH, "Misconfigured"],
-  [SQLITE_CORRUPT, "Corrupt"],
-  [SQLITE_NOTADB, "Corrupt"],
-  [SQLITE_CONSTRAINT, "Corrupt"]
-])
-
-const misconfigured = (message: string, cause?: unknown): SqliteFailure =>
+export const misconfigured = (message: string, cause?: unknown): SqliteFailure =>
   new SqliteFailure({ reason: "Misconfigured", outcome: "definite", message }, cause)
 
 const checkFile = (file: string): void => {
@@ -132,24 +111,21 @@ const checkFile = (file: string): void => {
 }
 
 const openFailureOf = (error: unknown, file: string): Failure => {
-  const primary = primaryCodeOf(error)
-  if (primary === SQLITE_NOTADB)
-    return misconfigured(`${file} is not a SQLite database: specify a different file`).failure
-  if (primary === SQLITE_CANTOPEN) return misconfigured(`${file}: ${causeText(error)}`).failure
+  const { name } = resultCodeOf(error)
+  if (name === "NOTADB") return misconfigured(`${file} is not a SQLite database: specify a different file`).failure
+  if (name === "CANTOPEN") return misconfigured(`${file}: ${causeText(error)}`).failure
   const failure = failureOf(error, "read")
   return { ...failure, message: `${file}: ${failure.message}` }
 }
 
 const checkOwner = (database: DatabaseSync, file: string): void => {
-  const owner = whileBusy(() => database.prepare("PRAGMA application_id").get())?.["application_id"]
+  const readOwner = () => whileBusy(() => database.prepare("PRAGMA application_id").get())?.["application_id"]
+  const owner = readOwner()
   if (owner === APPLICATION_ID) return
   const tables = whileBusy(() => database.prepare("SELECT count(*) AS count FROM sqlite_schema").get())?.["count"]
-  if (owner !== 0 || tables !== 0) {
-    // Another process may have initialised the database between the two queries.
-    const again = whileBusy(() => database.prepare("PRAGMA application_id").get())?.["application_id"]
-    if (again !== APPLICATION_ID)
-      throw misconfigured(`${file} is the database of another program: specify a different file`)
-  }
+  // Another process may have initialised the database between the two queries.
+  if ((owner !== 0 || tables !== 0) && readOwner() !== APPLICATION_ID)
+    throw misconfigured(`${file} is the database of another program: specify a different file`)
 }
 
 const migrate = (database: DatabaseSync, file: string): void => {
@@ -204,8 +180,8 @@ export const whileBusy = <A>(statement: () => A): A => {
     try {
       return statement()
     } catch (error) {
-      const primary = primaryCodeOf(error)
-      const isBusy = primary === SQLITE_BUSY || primary === SQLITE_LOCKED
+      const { name } = resultCodeOf(error)
+      const isBusy = name === "BUSY" || name === "LOCKED"
       if (!isBusy || performance.now() >= deadlineMs) throw error
       Atomics.wait(sleepFlag, 0, 0, BUSY_PAUSE_MS)
     }
@@ -226,11 +202,10 @@ export const inTransaction = <A>(database: DatabaseSync, body: () => A): A => {
 }
 
 /** Prepares all statements of a table, so that a damaged schema is found when the database is opened. */
-export const prepareAll = <Key extends string>(database: DatabaseSync, table: Readonly<Record<Key, string>>) =>
-  Object.fromEntries(Object.entries<string>(table).map(([key, sql]) => [key, database.prepare(sql)])) as Record<
-    Key,
-    StatementSync
-  >
+export const prepareAll = <Key extends string>(database: DatabaseSync, table: Readonly<Record<Key, string>>) => {
+  const prepared = Object.entries<string>(table).map(([key, sql]) => [key, database.prepare(sql)])
+  return Object.fromEntries(prepared) as Record<Key, StatementSync>
+}
 
 /** Converts a row into an ordinary object, because SQLite's rows have no prototype. */
 export const rowOf = <Row>(row: object | undefined): Row | undefined => row && ({ ...row } as Row)

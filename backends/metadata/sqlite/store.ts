@@ -25,14 +25,14 @@ import {
 import {
   type Arguments,
   type Operation,
-  READ_OPERATIONS,
   type Result,
-  makeStoreFromCalls
+  makeStoreFromCalls,
+  outcomeOf
 } from "#backends/metadata/store-calls.ts"
 import { type CallClass, callClassOf, isBulk } from "#backends/metadata/call-classes.ts"
 import { checkingArguments } from "#backends/metadata/argument-check.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
-import { withTimeouts } from "#backends/metadata/timeouts.ts"
+import { withTimeouts, withTimeout } from "#backends/metadata/timeouts.ts"
 import { type SupervisedThread, Supervisor } from "#backends/threads/supervisor.ts"
 
 interface SqliteStoreOptions extends SqliteOptions {
@@ -40,28 +40,17 @@ interface SqliteStoreOptions extends SqliteOptions {
   readonly workerUrl?: URL
 }
 
-export const make = (
+export const make = Effect.fnUntraced(function* (
   options: SqliteStoreOptions
-): Effect.Effect<MetadataStore["Service"], MetadataError, Scope.Scope> =>
-  Effect.acquireRelease(
+): Effect.fn.Return<MetadataStore["Service"], MetadataError, Scope.Scope> {
+  const connection = yield* Effect.acquireRelease(
     Effect.sync(() => new SqliteConnection(options)),
-    (connection) => Effect.promise(() => connection.close())
-  ).pipe(Effect.tap(untilOpen), Effect.map(makeStore))
-
-const untilOpen = (connection: SqliteConnection): Effect.Effect<void, MetadataError> =>
-  Effect.timeoutOrElse(Deferred.await(connection.opened), {
-    duration: limits.metadataTimeoutMs,
-    orElse: () => Effect.fail(timedOut("open", "definite"))
-  }).pipe(
-    Effect.flatMap((warnings) =>
-      Effect.forEach(warnings, (why) => logEvent("database.not_durable", { why }), {
-        discard: true
-      })
-    )
+    (opened) => Effect.promise(() => opened.close())
   )
-
-const makeStore = (connection: SqliteConnection): MetadataStore["Service"] =>
-  withTimeouts(checkingArguments(makeStoreFromCalls((operation, args) => connection.call(operation, args))))
+  const warnings = yield* withTimeout(Deferred.await(connection.opened), "open", limits.metadataTimeoutMs)
+  for (const why of warnings) yield* logEvent("database.not_durable", { why })
+  return withTimeouts(checkingArguments(makeStoreFromCalls((operation, args) => connection.call(operation, args))))
+})
 
 interface Pending {
   readonly operation: Operation
@@ -100,27 +89,23 @@ class SqliteConnection {
 
   call<O extends Operation>(operation: O, args: Arguments<O>): Effect.Effect<Result<O>, MetadataError> {
     const call = Effect.callback<Result<O>, MetadataError>((resume) => {
-      const refused = this.refusal() ?? this.restart()
+      const refused = this.fileLost ?? this.prepareThread()
       if (refused !== undefined) return resume(Effect.fail(errorOf(operation, refused)))
-      const id = this.nextId
-      this.nextId += 1
+      const id = this.nextId++
       this.pending.set(id, { operation, resume: resume as Pending["resume"] })
       this.inFlight += 1
       // The thread cannot share a pooled buffer, because the caller may reuse it as soon as the call is interrupted.
       this.thread!.outbox.addCopy({ id, operation, args })
       return Effect.sync(() => void this.pending.delete(id))
     })
-    return Effect.timeoutOrElse(this.bulkTurns.run(callClassOf(operation, args), call), {
-      duration: limits.metadataTimeoutMs,
-      orElse: () => Effect.fail(timedOut(operation, outcomeOf(operation)))
-    }).pipe(Effect.tapError(() => this.logLoss))
+    const inTurn = this.bulkTurns.run(callClassOf(operation, args), call)
+    return Effect.tapError(withTimeout(inTurn, operation, limits.metadataTimeoutMs), () => this.logLoss)
   }
 
   private readonly logLoss: Effect.Effect<void> = Effect.suspend(() => {
     if (this.fileLost === undefined || this.isLossLogged) return Effect.void
     this.isLossLogged = true
-    const { message } = this.fileLost
-    return logEvent("database.file_lost", { error: message })
+    return logEvent("database.file_lost", { error: this.fileLost.message })
   })
 
   /** Lets the thread complete the calls that were already sent, and then stops it. */
@@ -136,31 +121,20 @@ class SqliteConnection {
     clearTimeout(timer)
   }
 
-  /** Returns the reason why a call cannot be sent, if there is one. */
-  private refusal(): Failure | undefined {
-    if (this.fileLost !== undefined) return this.fileLost
-    const why = this.isClosed
-      ? "the database is closed"
-      : this.inFlight >= metadataStoreLimits.metadataRequestsInFlight
-        ? `${this.inFlight} calls are already waiting for the database`
-        : this.thread === undefined && this.supervisor.isPaused
-          ? "the database thread has crashed and has not been restarted yet"
-          : undefined
-    return why === undefined ? undefined : { reason: "Unavailable", outcome: "definite", message: why }
-  }
-
   /**
-   * Restarts the thread if it is not running, and returns a failure if the restart fails. A restart can fail if the
-   * system is out of threads or memory, which may also be why the last thread crashed.
+   * Returns the reason why a call cannot be sent, if there is one. It restarts the thread if it is not running. A restart
+   * can fail if the system is out of threads or memory, which may also be why the last thread crashed.
    */
-  private restart(): Failure | undefined {
+  private prepareThread(): Failure | undefined {
+    if (this.isClosed) return unavailable("the database is closed")
+    if (this.inFlight >= metadataStoreLimits.metadataRequestsInFlight)
+      return unavailable(`${this.inFlight} calls are already waiting for the database`)
     if (this.thread !== undefined) return undefined
+    if (this.supervisor.isPaused) return unavailable("the database thread has crashed and has not been restarted yet")
     try {
-      this.spawn()
-      return undefined
+      return void this.spawn()
     } catch (error) {
-      const message = `the database thread cannot be started: ${String(error)}`
-      return { reason: "Unavailable", outcome: "definite", message }
+      return unavailable(`the database thread cannot be started: ${String(error)}`)
     }
   }
 
@@ -203,10 +177,8 @@ class SqliteConnection {
 
   private onExit(loss = "the database was closed"): void {
     this.thread = undefined
-    const cause = new Error(`the database thread was lost: ${loss}`)
-    this.failAll(
-      (operation) => new MetadataError({ reason: "Unavailable", outcome: outcomeOf(operation), operation, cause })
-    )
+    const failure = unavailable(`the database thread was lost: ${loss}`)
+    this.failAll((operation) => errorOf(operation, { ...failure, outcome: outcomeOf(operation) }))
   }
 
   private failAll(errorFor: (operation: Operation | "open") => MetadataError): void {
@@ -218,16 +190,10 @@ class SqliteConnection {
   }
 }
 
-const outcomeOf = (operation: Operation | "open"): "definite" | "indefinite" =>
-  operation === "open" || READ_OPERATIONS.has(operation) ? "definite" : "indefinite"
+const unavailable = (message: string): Failure => ({ reason: "Unavailable", outcome: "definite", message })
 
 const errorOf = (operation: string, { reason, outcome, message }: Failure): MetadataError =>
   new MetadataError({ reason, outcome, operation, cause: new Error(message) })
-
-const timedOut = (operation: string, outcome: "definite" | "indefinite"): MetadataError => {
-  const cause = new Error(`no response within ${limits.metadataTimeoutMs} ms`)
-  return new MetadataError({ reason: "TimedOut", outcome, operation, cause })
-}
 
 /**
  * Keeps bulk calls from starving appends on SQLite, where one thread runs all calls in the order of their arrival.

@@ -2,8 +2,8 @@
 import { type DatabaseSync } from "node:sqlite"
 import { UUID_ZERO } from "#core/model/uuid.ts"
 import { portLimits } from "#core/ports/limits.ts"
-import type { Operations } from "./messages.ts"
-import { inTransaction, rowsOf } from "./open.ts"
+import type { SyncOperations } from "../store-calls.ts"
+import { inTransaction, rowsOf, prepareAll } from "./open.ts"
 
 /** The tables that `clear` empties, each with the columns that identify a row. */
 const CLEARED = {
@@ -16,22 +16,16 @@ const CLEARED = {
   agents: "node_id"
 }
 
-export const transferOperations = (database: DatabaseSync, noteProgress: Operations["noteProgress"]) => {
+export const transferOperations = (database: DatabaseSync, noteProgress: SyncOperations["noteProgress"]) => {
   const { rowsPerLoad, rowsPerClear } = portLimits
-  const notesAfter = database.prepare(
-    `SELECT name, value FROM progress WHERE name > ? ORDER BY name LIMIT ${rowsPerLoad}`
-  )
-  const agentsAfter = database.prepare(
-    `SELECT node_id AS nodeId, name, host, port FROM agents WHERE node_id > ? ORDER BY node_id LIMIT ${rowsPerLoad}`
-  )
-  const loadRow = database.prepare(
-    `INSERT INTO commit_log (shard, seq, epoch, nonce, prev_nonce, is_kept, entry) VALUES (?, ?, ?, ?, ?, ?, ?)
-     ON CONFLICT DO NOTHING`
-  )
-  const loadAgent = database.prepare(
-    `INSERT INTO agents (node_id, name, session, region, zone, host, port, expires_at_ms)
+  const { notesAfter, agentsAfter, loadRow, loadAgent } = prepareAll(database, {
+    notesAfter: `SELECT name, value FROM progress WHERE name > ? ORDER BY name LIMIT ${rowsPerLoad}`,
+    agentsAfter: `SELECT node_id AS nodeId, name, host, port FROM agents WHERE node_id > ? ORDER BY node_id LIMIT ${rowsPerLoad}`,
+    loadRow: `INSERT INTO commit_log (shard, seq, epoch, nonce, prev_nonce, is_kept, entry) VALUES (?, ?, ?, ?, ?, ?, ?)
+     ON CONFLICT DO NOTHING`,
+    loadAgent: `INSERT INTO agents (node_id, name, session, region, zone, host, port, expires_at_ms)
      VALUES (?, ?, '${UUID_ZERO}', '', '', ?, ?, 0) ON CONFLICT DO NOTHING`
-  )
+  })
   const deletions = Object.entries(CLEARED).map(([table, key]) =>
     database.prepare(`DELETE FROM ${table} WHERE (${key}) IN (SELECT ${key} FROM ${table} LIMIT ${rowsPerClear})`)
   )
@@ -52,5 +46,5 @@ export const transferOperations = (database: DatabaseSync, noteProgress: Operati
       }
       return 0
     }
-  } satisfies Partial<Operations>
+  } satisfies Partial<SyncOperations>
 }

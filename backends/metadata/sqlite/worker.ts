@@ -9,30 +9,28 @@
  * The thread must not load Effect, which would add a third of a second to each start. Types must therefore be imported
  * with `import type`, because `import { type X }` still loads the module.
  */
-import { type DatabaseSync, type StatementSync } from "node:sqlite"
+import { type DatabaseSync } from "node:sqlite"
 import { parentPort, workerData } from "node:worker_threads"
 import { assert } from "#core/model/assert.ts"
 import { firstWithin } from "#backends/metadata/first-within.ts"
 import { metadataStoreLimits } from "#backends/metadata/limits.ts"
 import { portLimits } from "#core/ports/limits.ts"
 import { UUID_ZERO } from "#core/model/uuid.ts"
-import type { IndexPage, LogRow, MissingCopy, SegmentList } from "#core/ports/metadata-store.ts"
-import type { FromWorker, Operations, Request, Response, SqliteOptions, ToWorker } from "./messages.ts"
+import type { IndexPage, LogRow, MissingCopy, RowSpan, SegmentList } from "#core/ports/metadata-store.ts"
+import type { FromWorker, Request, Response, SqliteOptions, ToWorker } from "./messages.ts"
 import { readIdentityBeforeOpening, OpenedFile } from "./file.ts"
 import { checkHost } from "./host.ts"
 import { historyOperations } from "./history.ts"
 import { transferOperations } from "./transfer.ts"
 import { anchorOf, firstSeqOf } from "#backends/metadata/row-anchor.ts"
-import { type Arguments, READ_OPERATIONS } from "#backends/metadata/store-calls.ts"
-import { failureOf, inTransaction, openDatabase, SqliteFailure, whileBusy, prepareAll, rowOf, rowsOf } from "./open.ts"
+import { READ_OPERATIONS, type SyncOperations, outcomeOf } from "#backends/metadata/store-calls.ts"
+import { failureOf, inTransaction, openDatabase, whileBusy, prepareAll, rowOf, rowsOf, misconfigured } from "./open.ts"
 import { NOW_MS } from "./schema.ts"
 
 const isMember = (endMaxMs: number | string): string =>
   `(agents.expires_at_ms > ${NOW_MS} AND agents.expires_at_ms <= ${NOW_MS} + ${endMaxMs})`
 
 const expiryOf = (ttlMs: string): string => `iif(${ttlMs} = 0, 0, ${NOW_MS} + ${ttlMs})`
-
-type Statements = Record<keyof typeof SQL, StatementSync>
 
 const AGENT_COLUMNS =
   "node_id AS nodeId, name, session, region, zone, host, port, peer_host AS peerHost, peer_port AS peerPort"
@@ -75,39 +73,37 @@ const makeOperations = (
   database: DatabaseSync,
   statements = prepareAll(database, SQL),
   history = historyOperations(database)
-): Operations => ({
+): SyncOperations => ({
   ...history,
   ...transferOperations(database, history.noteProgress),
   append: (row) => {
     const { shard, seq, epoch, nonce, prevNonce, isKept, entry } = row
-    const anchor = anchorOf(row)
-    const condition = [firstSeqOf(anchor), anchor.lastSeq, JSON.stringify(anchor.nonces)]
+    const condition = conditionOf(anchorOf(row))
     const { changes } = statements.append.run(shard, seq, epoch, nonce, prevNonce, isKept ? 1 : 0, entry, ...condition)
     return changes === 1 ? "appended" : "taken"
   },
   discard: ({ shard, anchor, rows }) =>
     inTransaction(database, () => {
-      const condition = [firstSeqOf(anchor), anchor.lastSeq, JSON.stringify(anchor.nonces)]
-      for (const { seq, nonce } of rows) statements.discard.run(shard, seq, nonce, ...condition)
+      for (const { seq, nonce } of rows) statements.discard.run(shard, seq, nonce, ...conditionOf(anchor))
     }),
-  read: (options) => read(statements, options),
+  read: ({ shard, after, limit }) => {
+    const found = statements.read.iterate(shard, after, limit)
+    const rows = found.map((row) => ({ ...row, isKept: row["isKept"] === 1 }) as unknown as LogRow)
+    return firstWithin(rows, metadataStoreLimits.logBytesPerRead, ({ entry }) => entry.length)
+  },
   // SQLite has no replicas, so every visible row is final.
   confirm: () => undefined,
   verifyPrimary: () => undefined,
   serverId: () => "",
   tail: (shard) => rowOf(statements.tail.get(shard)) ?? { seq: 0, nonce: UUID_ZERO },
   now: () => Number(statements.now.get()!["nowMs"]),
-  register: (agent, ttlMs) => {
-    const { name, session, region, zone, host, port, peerHost, peerPort } = agent
-    const address = [host, port, peerHost, peerPort]
-    const entered = statements.register.get(name, session, region, zone, ...address, ttlMs)
+  register: ({ name, session, region, zone, host, port, peerHost, peerPort }, ttlMs) => {
+    const entered = statements.register.get(name, session, region, zone, host, port, peerHost, peerPort, ttlMs)
     return entered === undefined ? "taken" : Number(entered["nodeId"])
   },
   renew: (agent, ttlMs) =>
     statements.renew.run(ttlMs, agent.name, agent.session).changes === 1 ? "renewed" : "superseded",
-  deregister: (agent) => {
-    statements.deregister.run(agent.name, agent.session)
-  },
+  deregister: ({ name, session }) => void statements.deregister.run(name, session),
   agentNamed: (name) => rowOf(statements.agentNamed.get(name)),
   agents: () => rowsOf(statements.agents.all()),
   recordMissingCopies: (copies) =>
@@ -127,23 +123,17 @@ const makeOperations = (
     })
 })
 
+const conditionOf = (anchor: RowSpan) => [firstSeqOf(anchor), anchor.lastSeq, JSON.stringify(anchor.nonces)]
+
 const copyOf = ({ isDamaged, ...row }: Readonly<Record<string, unknown>>): MissingCopy =>
   ({ ...row, ...(isDamaged === 1 ? { isDamaged: true } : {}) }) as MissingCopy
 
-const read = (statements: Statements, { shard, after, limit }: Arguments<"read">[0]): Array<LogRow> => {
-  const found = statements.read.iterate(shard, after, limit)
-  const rows = found.map((row) => ({ ...row, isKept: row["isKept"] === 1 }) as unknown as LogRow)
-  return firstWithin(rows, metadataStoreLimits.logBytesPerRead, ({ entry }) => entry.length)
-}
-
-const execute = (operations: Operations, { id, operation, args }: Request): Response => {
+const execute = (operations: SyncOperations, { id, operation, args }: Request): Response => {
+  const run = operations[operation] as (...args: ReadonlyArray<unknown>) => unknown
   try {
     // The whole operation is retried. This is safe, because an operation that could not get the lock has changed
     // nothing.
-    return {
-      id,
-      value: whileBusy(() => (operations[operation] as (...args: ReadonlyArray<unknown>) => unknown)(...args))
-    }
+    return { id, value: whileBusy(() => run(...args)) }
   } catch (error) {
     return { id, failure: failureOf(error, READ_OPERATIONS.has(operation) ? "read" : "write") }
   }
@@ -156,19 +146,16 @@ const execute = (operations: Operations, { id, operation, args }: Request): Resp
  */
 const executeAll = (
   file: OpenedFile,
-  operations: Operations,
+  operations: SyncOperations,
   requests: ReadonlyArray<Request>
-): ReadonlyArray<Response> => {
+): Array<Response> => {
   const mustCheck = requests.some(({ operation }) => operation === "append")
   const before = file.problem(mustCheck)
   if (before !== undefined) return requests.map(({ id }) => ({ id, failure: before }))
   const responses = requests.map((request) => execute(operations, request))
   const after = mustCheck ? file.problem(true) : undefined
   if (after === undefined) return responses
-  return requests.map(({ id, operation }) => ({
-    id,
-    failure: { ...after, outcome: READ_OPERATIONS.has(operation) ? "definite" : "indefinite" }
-  }))
+  return requests.map(({ id, operation }) => ({ id, failure: { ...after, outcome: outcomeOf(operation) } }))
 }
 
 /**
@@ -187,40 +174,31 @@ const largeBytesOf = (part: object): Uint8Array | undefined =>
     ? part
     : ((part as Partial<LogRow>).entry ?? (part as Partial<IndexPage>).page ?? (part as Partial<SegmentList>).list)
 
-const requireSafeHost = (file: string): ReadonlyArray<string> => {
-  const host = checkHost(file)
-  if ("warnings" in host) return host.warnings
-  throw new SqliteFailure({ reason: "Misconfigured", outcome: "definite", message: host.refusal })
-}
-
 const serve = (): void => {
   const port = parentPort
   assert(port !== null, "the database thread is started by the agent")
   const post = (message: FromWorker, transfers: Array<ArrayBuffer> = []): void => port.postMessage(message, transfers)
-  let database: DatabaseSync
-  let operations: Operations
-  let file: OpenedFile
-  let warnings: ReadonlyArray<string>
   try {
     const options = workerData as SqliteOptions
     const before = readIdentityBeforeOpening(options)
-    warnings = requireSafeHost(options.file)
-    database = openDatabase(options)
-    operations = whileBusy(() => makeOperations(database))
-    file = new OpenedFile(options.file, before)
+    const host = checkHost(options.file)
+    if ("refusal" in host) throw misconfigured(host.refusal)
+    const database = openDatabase(options)
+    const operations = whileBusy(() => makeOperations(database))
+    const file = new OpenedFile(options.file, before)
+    port.on("message", (message: ToWorker) => {
+      if (message === "close") {
+        database.close()
+        return port.close()
+      }
+      const responses = executeAll(file, operations, message)
+      post(responses, transferablesOf(responses))
+    })
+    post({ opened: true, identity: file.identity, warnings: host.warnings })
   } catch (error) {
     post({ failed: failureOf(error, "read") })
-    return port.close()
+    port.close()
   }
-  port.on("message", (message: ToWorker) => {
-    if (message === "close") {
-      database.close()
-      return port.close()
-    }
-    const responses = executeAll(file, operations, message)
-    post(responses, transferablesOf(responses))
-  })
-  post({ opened: true, identity: file.identity, warnings })
 }
 
 serve()

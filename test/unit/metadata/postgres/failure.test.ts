@@ -10,7 +10,8 @@ import {
   type PostgresFailure,
   refusal,
   statementFailure,
-  unconfirmedFailure
+  unconfirmedFailure,
+  timeoutFailure
 } from "#backends/metadata/postgres/failure.ts"
 
 const SERVER = { field: "metadata.url", host: "db.example", port: 5432, database: "orders", user: "app" }
@@ -117,10 +118,10 @@ describe("a failed statement", () => {
   })
 
   it("whose connection is lost, or whose time is over, may have happened", () => {
-    const lost = lostFailure("append", SERVER, { kind: "lost", cause: coded("ECONNRESET", "read ECONNRESET") })
+    const lost = lostFailure("append", SERVER, coded("ECONNRESET", "read ECONNRESET"))
     assert.strictEqual(facts(lost), "Unavailable indefinite connection")
     assert.match(lost.message, /the connection to db\.example:5432 was lost during append: read ECONNRESET/)
-    const late = lostFailure("append", SERVER, { kind: "timeout", waitedMs: 10_000 })
+    const late = timeoutFailure("append", SERVER, 10_000)
     assert.strictEqual(facts(late), "TimedOut indefinite connection")
     assert.match(late.message, /did not respond to append within 10000 ms/)
   })
