@@ -1,10 +1,10 @@
 /**
  * Returns AWS credentials from the SDK's default provider chain or from a profile, optionally after assuming a role.
  */
-import { fromIni, fromNodeProviderChain, fromTemporaryCredentials } from "@aws-sdk/credential-providers"
+import { fromIni, fromNodeProviderChain } from "@aws-sdk/credential-providers"
 import { Effect } from "effect"
 import { type AwsKeys } from "#core/ports/login-source.ts"
-import { type AwsCredentialSource, withCredentialsTimeout } from "#backends/object/s3/credentials.ts"
+import { type AwsCredentialSource, withCredentialsTimeout, assumeRole } from "#backends/object/s3/credentials.ts"
 import { LoginSourceFailed } from "./login-source-failed.ts"
 
 export const awsKeys = (
@@ -22,11 +22,5 @@ export const awsKeys = (
 
 const makeSource = ({ profile, role, externalId }: Parameters<typeof awsKeys>[0] & object): AwsCredentialSource => {
   const own = profile === undefined ? fromNodeProviderChain() : fromIni({ profile })
-  if (role === undefined) return own
-  const params = {
-    RoleArn: role,
-    RoleSessionName: "meridian",
-    ...(externalId === undefined ? {} : { ExternalId: externalId })
-  }
-  return fromTemporaryCredentials({ masterCredentials: own, params })
+  return role === undefined ? own : assumeRole(role, externalId, own)
 }

@@ -3,6 +3,8 @@
  * this file too, so it imports no classes from the `ObjectStore` interface's module, which loads Effect.
  */
 import type { ByteRange } from "#core/ports/object-store.ts"
+import { limits } from "#core/model/limits.ts"
+import { objectStoreLimits } from "./limits.ts"
 
 /** Returns the buffer for the result of a get: the start of `into` if that is large enough, or else a new buffer. */
 export const targetOf = (into: Buffer | undefined, length: number): Buffer =>
@@ -25,6 +27,12 @@ export const resolveRange = (
   if (range.offset >= objectBytes) return undefined
   return { offset: range.offset, length: Math.min(range.length, objectBytes - range.offset) }
 }
+
+export const lengthOf = (range: ByteRange): number => ("last" in range ? range.last : range.length)
+
+/** Returns the size limit for the response to a get, which may be an error that is longer than the range. */
+export const downloadBytesMaxOf = (rangeBytes: number = limits.objectBytesMax): number =>
+  Math.max(Math.min(rangeBytes, limits.objectBytesMax), objectStoreLimits.cloudResponseBytesMax)
 
 /**
  * Returns the value of the HTTP Range header. If the end is not a safe integer, it is beyond the end of any object and

@@ -61,23 +61,15 @@ const counted = <A>(
     into.requests++
     return Effect.onExit(call, (exit) =>
       Effect.sync(() => {
-        if (Exit.isSuccess(exit)) {
-          into.bytes += bytesIn(exit.value)
-          return
-        }
         const error = Exit.findErrorOption(exit)
-        if (error._tag === "Some") into.errors[error.value.reason]++
+        if (Exit.isSuccess(exit)) into.bytes += bytesIn(exit.value)
+        else if (error._tag === "Some") into.errors[error.value.reason]++
         else into.interrupted++
       })
     )
   })
 
-const emptyCounters = (): OperationCounters => ({
-  requests: 0,
-  interrupted: 0,
-  errors: Object.fromEntries(ObjectStoreReason.literals.map((reason) => [reason, 0])) as Record<
-    ObjectStoreReason,
-    number
-  >,
-  bytes: 0
-})
+const emptyCounters = (): OperationCounters => {
+  const errors = Object.fromEntries(ObjectStoreReason.literals.map((reason) => [reason, 0]))
+  return { requests: 0, interrupted: 0, errors: errors as OperationCounters["errors"], bytes: 0 }
+}

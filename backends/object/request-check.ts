@@ -6,7 +6,13 @@
  * refer to a file outside the bucket.
  */
 import { Effect } from "effect"
-import { type ByteRange, definiteError, type ObjectStore, type ObjectStoreError } from "#core/ports/object-store.ts"
+import {
+  type ByteRange,
+  definiteError,
+  type ObjectStore,
+  type ObjectStoreError,
+  type ObjectBody
+} from "#core/ports/object-store.ts"
 import { limits } from "#core/model/limits.ts"
 import { portLimits } from "#core/ports/limits.ts"
 import { bytesOf } from "#core/model/memory/copy-bytes.ts"
@@ -24,18 +30,23 @@ const PREFIX_PATTERN = /^[A-Za-z0-9._=/-]*$/
 
 export type ListRequest = Parameters<ObjectStore["list"]>[0]
 
-export const checkingRequests = (store: ObjectStore): ObjectStore => {
+/** An adapter implements `put` and `replace` with one function. */
+interface ObjectAdapter extends Omit<ObjectStore, "put" | "replace"> {
+  readonly write: (key: string, chunks: ObjectBody, mode: PutMode) => Effect.Effect<void, ObjectStoreError>
+}
+
+export const checkingRequests = ({ write, ...store }: ObjectAdapter): ObjectStore => {
   const { bucket } = store
   const refusal = (operation: ObjectOperation, key: string, problem: string | undefined) =>
     problem === undefined
       ? undefined
       : Effect.fail(definiteError("InvalidRequest", { operation, bucket, key }, problem))
+  const writer = (mode: PutMode) => (key: string, chunks: ObjectBody) =>
+    Effect.suspend(() => refusal("put", key, findPutProblem(key, chunks)) ?? write(key, chunks, mode))
   return {
     ...store,
-    put: (key, chunks) =>
-      Effect.suspend(() => refusal("put", key, findPutProblem(key, chunks)) ?? store.put(key, chunks)),
-    replace: (key, chunks) =>
-      Effect.suspend(() => refusal("put", key, findPutProblem(key, chunks)) ?? store.replace(key, chunks)),
+    put: writer("if-absent"),
+    replace: writer("replacing"),
     get: (key, range, into) =>
       Effect.suspend(() => refusal("get", key, findGetProblem(key, range)) ?? store.get(key, range, into)),
     head: (key) => Effect.suspend(() => refusal("head", key, findKeyProblem(key)) ?? store.head(key)),
@@ -62,12 +73,9 @@ export const findKeyProblem = (key: string): string | undefined => {
 }
 
 const findPutProblem = (key: string, chunks: ReadonlyArray<Uint8Array>): string | undefined => {
-  const problem = findKeyProblem(key)
-  if (problem !== undefined) return problem
   const bytes = bytesOf(chunks)
-  return bytes > limits.objectBytesMax
-    ? `body must have at most ${limits.objectBytesMax} bytes, has ${bytes}`
-    : undefined
+  if (bytes <= limits.objectBytesMax) return findKeyProblem(key)
+  return findKeyProblem(key) ?? `body must have at most ${limits.objectBytesMax} bytes, has ${bytes}`
 }
 
 const findGetProblem = (key: string, range: ByteRange | undefined): string | undefined =>
@@ -89,11 +97,7 @@ const findListProblem = ({ prefix, after, limit }: ListRequest): string | undefi
 const findDeleteProblem = (keys: ReadonlyArray<string>): string | undefined => {
   if (keys.length > portLimits.deleteKeysMax)
     return `at most ${portLimits.deleteKeysMax} keys at once, got ${keys.length}`
-  for (const key of keys) {
-    const problem = findKeyProblem(key)
-    if (problem !== undefined) return problem
-  }
-  return undefined
+  return keys.map(findKeyProblem).find((problem) => problem !== undefined)
 }
 
 const findRangeProblem = (range: ByteRange): string | undefined => {

@@ -8,15 +8,12 @@ import { type ObjectStore } from "#core/ports/object-store.ts"
 import { noTracing, type SpanSpec, type Tracing } from "#core/telemetry/tracing.ts"
 import { bytesOf } from "#core/model/memory/copy-bytes.ts"
 
+type Attributes = SpanSpec["attributes"]
+
 export const traced = (inner: ObjectStore, tracing: Tracing, rootPrefix: string): ObjectStore => {
   if (tracing === noTracing) return inner
   const { bucket } = inner
-  const span = <A, E>(
-    operation: string,
-    key: string | undefined,
-    call: Effect.Effect<A, E>,
-    more?: SpanSpec["attributes"]
-  ) =>
+  const span = <A, E>(operation: string, key: string | undefined, call: Effect.Effect<A, E>, more?: Attributes) =>
     tracing.span(
       {
         name: `${operation} ${bucket}`,

@@ -21,11 +21,11 @@ import {
   statementFailure,
   unconfirmedFailure,
   UNDEFINED_TABLE,
-  timeoutFailure,
-  codeOf
+  timeoutFailure
 } from "./failure.ts"
 import { logIn, type Opening, type PostgresServer, type RawConnection } from "./login.ts"
 import { sessionStatements, type Statement, withServerKey } from "./statements.ts"
+import { errnoOf } from "#backends/errno.ts"
 
 export interface StatementResult {
   readonly rows: ReadonlyArray<Record<string, unknown>>
@@ -257,7 +257,7 @@ const sendToDatabase = async (
 ): Promise<FirstRows> => {
   const identityQuery = databaseId === undefined ? [] : [sessionStatements.identity]
   const firstRows = await sendBatch(client, [...statements, ...identityQuery]).catch((error: unknown) => {
-    if (codeOf(error) === UNDEFINED_TABLE) return []
+    if (errnoOf(error) === UNDEFINED_TABLE) return []
     throw error
   })
   if (databaseId === undefined || firstRows.at(-1)?.["databaseId"] === databaseId) return firstRows

@@ -11,6 +11,7 @@
  */
 import { causeText } from "#core/model/text/cause-text.ts"
 import { type MetadataError } from "#core/ports/metadata-store.ts"
+import { errnoOf } from "#backends/errno.ts"
 
 /** What a failure affects: the statement, its connection or the whole server. */
 type FailureScope =
@@ -76,7 +77,7 @@ const DISK_FULL = "53100"
 /** Classifies a failure that occurred while connecting, before any statement was sent. */
 export const connectFailure = (error: unknown, server: ServerName): PostgresFailure => {
   if (error instanceof PostgresFailure) return error
-  const code = codeOf(error) ?? ""
+  const code = errnoOf(error)
   const [at, field, text] = [addressOf(server), `(${server.field})`, textOf(error)]
   const known = connectMessages(server, text)[code]
   if (known !== undefined || isSqlState(code)) {
@@ -120,7 +121,7 @@ const connectMessages = (server: ServerName, text: string): Readonly<Record<stri
 
 /** Classifies an error that the server returned for a statement. */
 export const statementFailure = (error: unknown, statement: string, server: ServerName): PostgresFailure => {
-  const code = codeOf(error) ?? ""
+  const code = errnoOf(error)
   if (!isSqlState(code)) {
     // A response arrived but could not be parsed, for example because a number was too large. The statement has been
     // executed.
@@ -217,21 +218,16 @@ export const addressOf = ({ host, port }: Pick<ServerName, "host" | "port">): st
 
 export const quoteName = (name: string): string => `"${name.replaceAll('"', '""')}"`
 
-export const codeOf = (error: unknown): string | undefined => {
-  const code = (error as { readonly code?: unknown } | null)?.code
-  return typeof code === "string" ? code : undefined
-}
-
 const textOf = (error: unknown): string => {
   const first = error instanceof AggregateError ? error.errors[0] : error
   const text = causeText(first)
-  return text === "" ? (codeOf(error) ?? "no reason given") : text
+  return text === "" ? errnoOf(error) || "no reason given" : text
 }
 
 const isSqlState = (code: string): boolean => /^[0-9A-Z]{5}$/.test(code)
 
 /** Returns whether the error is an error response from the server. */
-export const isRefusal = (error: unknown): boolean => isSqlState(codeOf(error) ?? "")
+export const isRefusal = (error: unknown): boolean => isSqlState(errnoOf(error))
 
 const isTlsCode = (code: string): boolean =>
   code.startsWith("ERR_TLS_") || code.includes("CERT") || code.startsWith("UNABLE_TO_")

@@ -17,12 +17,12 @@ import {
   type PostgresFailure,
   refusal,
   type ServerName,
-  UnverifiedServer,
-  codeOf
+  UnverifiedServer
 } from "./failure.ts"
 import { type PemSource, type PostgresSessionOptions } from "#core/ports/store-location.ts"
 import { parserOf } from "./types.ts"
 import { definedFields } from "#core/model/json.ts"
+import { errnoOf } from "#backends/errno.ts"
 
 /** A database server, as configured in the topology. */
 export interface PostgresServer extends ServerName, PostgresSessionOptions {
@@ -79,7 +79,7 @@ export const logIn = async (server: PostgresServer, opening: Opening): Promise<R
 }
 
 /** Depending on `pg_hba.conf`, a server may accept a user only with TLS, or only without it. */
-const isRefused = (error: unknown): boolean => codeOf(error) === INVALID_AUTHORIZATION
+const isRefused = (error: unknown): boolean => errnoOf(error) === INVALID_AUTHORIZATION
 
 const connect = async (server: PostgresServer, opening: Opening, ssl: ConnectionOptions | false) => {
   if (opening.isOver) throw new Error("the connection attempt was abandoned")

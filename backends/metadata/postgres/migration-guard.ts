@@ -10,10 +10,11 @@ import { metadataStoreLimits } from "#backends/metadata/limits.ts"
 import { type Uuid } from "#core/model/uuid.ts"
 import { type Run } from "./database.ts"
 import { type DialectName } from "./dialect.ts"
-import { PostgresFailure, refusal, UNIQUE_VIOLATION } from "./failure.ts"
+import { refusal, UNIQUE_VIOLATION } from "./failure.ts"
 import { createTablesUnlocked, migrationStatements, tableChangedBy, unlockTable } from "./migrations.ts"
 import { type Statement } from "./statements.ts"
 import { type PostgresConnection } from "./connection.ts"
+import { errnoOf } from "#backends/errno.ts"
 
 /** The context that a migration or a region configuration needs. */
 export interface SchemaSession {
@@ -94,7 +95,7 @@ export class SchemaChanger {
       await this.retryConflicts(statement)
     } catch (error) {
       const table = tableChangedBy(statement)
-      if (codeOf(error) !== SCHEMA_LOCKED || table === undefined) throw error
+      if (errnoOf(error) !== SCHEMA_LOCKED || table === undefined) throw error
       await this.retryConflicts(unlockTable(table))
       await this.retryConflicts(statement)
     }
@@ -110,7 +111,7 @@ export class SchemaChanger {
         const connection = await this.connect()
         return void (await connection.run(statement, [], metadataStoreLimits.migrationStatementMs))
       } catch (error) {
-        if (!CONFLICTS.has(codeOf(error)) || attempt >= metadataStoreLimits.schemaChangeAttemptsMax) throw error
+        if (!CONFLICTS.has(errnoOf(error)) || attempt >= metadataStoreLimits.schemaChangeAttemptsMax) throw error
         await sleep(Math.random() * metadataStoreLimits.migrationPollMs)
       }
     }
@@ -128,5 +129,3 @@ export class SchemaChanger {
     return connection
   }
 }
-
-const codeOf = (error: unknown): string => (error instanceof PostgresFailure ? error.code : undefined) ?? ""

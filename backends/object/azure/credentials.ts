@@ -125,10 +125,8 @@ export const azureIdentity = (environment: AzureEnvironment): OrProblem<AzureIde
   return file === undefined ? { ...login, kind: "principal", secret: secret! } : { ...login, kind: "workload", file }
 }
 
-const given = (environment: AzureEnvironment, name: string): string | undefined => {
-  const value = environment[name]?.trim()
-  return value === "" ? undefined : value
-}
+const given = (environment: AzureEnvironment, name: string): string | undefined =>
+  environment[name]?.trim() || undefined
 
 const isLocal = ({ hostname }: URL): boolean => /^(localhost|127(\.\d+){3}|\[::1\])$/.test(hostname)
 
@@ -144,9 +142,8 @@ const findLocationProblem = ({ account, container, endpoint }: AzureLocation): s
 }
 
 const isServiceUrl = (text: string): boolean => {
-  if (!URL.canParse(text)) return false
-  const { protocol, search, username } = new URL(text)
-  return (protocol === "http:" || protocol === "https:") && search === "" && username === ""
+  const url = URL.parse(text)
+  return (url?.protocol === "http:" || url?.protocol === "https:") && url.search === "" && url.username === ""
 }
 
 const accessByKey = (location: AzureLocation, key: string, name: string, serviceUrl?: string): OrProblem<AzureAccess> =>
@@ -154,17 +151,12 @@ const accessByKey = (location: AzureLocation, key: string, name: string, service
     ? { credential: { kind: "key", key }, serviceUrl: serviceUrlOf(location, serviceUrl) }
     : `${name} is not a valid account key: copy the whole key, including the trailing =`
 
-const accessByToken = (
-  location: AzureLocation,
-  text: string,
-  name: string,
-  serviceUrl?: string
-): OrProblem<AzureAccess> => {
+const accessByToken = (location: AzureLocation, text: string, name: string, url?: string): OrProblem<AzureAccess> => {
   const token = text.replace(/^\?/, "")
   const parameters = new URLSearchParams(token)
   // The permissions are either in the token (sp) or in a stored access policy (si).
   return parameters.has("sig") && (parameters.has("sp") || parameters.has("si"))
-    ? { credential: { kind: "sas", token }, serviceUrl: serviceUrlOf(location, serviceUrl) }
+    ? { credential: { kind: "sas", token }, serviceUrl: serviceUrlOf(location, url) }
     : `${name} is not a valid SAS token: it must have sig=… and sp=… or si=…`
 }
 

@@ -12,22 +12,13 @@
 import type { ObjectStoreReason } from "#core/ports/object-store.ts"
 import type { AzureIdentity } from "./credentials.ts"
 import { responseText, DAMAGED_FIX, PROXY_FIX, type TokenError, noTokenText } from "#backends/object/failure-text.ts"
-import { clockFix, REASON_BY_STATUS, type StoreFailure } from "#backends/object/http/fault.ts"
+import { clockFix, REASON_BY_STATUS, type StoreFailure, type ErrorResponse } from "#backends/object/http/fault.ts"
 import { type ObjectOperation } from "#backends/object/request-check.ts"
 
-export interface AzureErrorResponse {
-  readonly operation: ObjectOperation
-  /** The HTTP status, or 0 if the response could not be read. */
-  readonly status: number
-  /** The error code, or an empty string if the response had none. */
-  readonly code: string
+export interface AzureErrorResponse extends ErrorResponse {
   readonly account: string
   readonly container: string
   readonly credential: "key" | "sas" | "identity"
-  /**
-   * The local clock minus the store's clock, from the response's Date header. Undefined if there was no such header.
-   */
-  readonly clockSkewMs: number | undefined
 }
 
 export const classifyAzureError = (refusal: AzureErrorResponse): StoreFailure => {

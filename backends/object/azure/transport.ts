@@ -17,11 +17,11 @@ import {
   type RequestPolicyFactory,
   type WebResource
 } from "@azure/storage-blob"
-import { limits } from "#core/model/limits.ts"
 import { objectStoreLimits } from "#backends/object/limits.ts"
 import { bytesOf } from "#core/model/memory/copy-bytes.ts"
 import type { BucketCall } from "#backends/object/http/call.ts"
 import { type HttpResponse, type HttpConnections } from "#backends/object/http/connections.ts"
+import { downloadBytesMaxOf } from "#backends/object/bytes.ts"
 
 interface Transfer {
   readonly call: BucketCall
@@ -74,12 +74,9 @@ export const makeTransport = (connections: HttpConnections): IHttpClient => ({
         method: request.method,
         path: `${url.pathname}${url.search}`,
         headers: copyHeaders(request),
-        ...bodyOf(request),
+        body: bodyOf(request),
         responseBytesMax: isDownload(request)
-          ? Math.max(
-              Math.min(rangeBytes ?? limits.objectBytesMax, limits.objectBytesMax),
-              objectStoreLimits.cloudResponseBytesMax
-            )
+          ? downloadBytesMaxOf(rangeBytes)
           : objectStoreLimits.cloudResponseBytesMax,
         into
       },
@@ -107,16 +104,16 @@ const copyHeaders = ({ headers }: WebResource): Readonly<Record<string, string>>
   return plain
 }
 
-const bodyOf = (request: WebResource): { readonly body?: ReadonlyArray<Uint8Array> } => {
+const bodyOf = (request: WebResource): ReadonlyArray<Uint8Array> | undefined => {
   const upload = transferOf(request).upload
   if (upload !== undefined) {
     const bytes = bytesOf(upload.chunks)
     const signed = request.headers.get("content-length")
     if (signed !== String(bytes)) throw new Error(`the SDK signed a length of ${signed} for ${bytes} bytes`)
-    return { body: upload.chunks }
+    return upload.chunks
   }
-  if (request.body === undefined || request.body === null) return {}
-  if (typeof request.body === "string") return { body: [Buffer.from(request.body)] }
+  if (request.body === undefined || request.body === null) return undefined
+  if (typeof request.body === "string") return [Buffer.from(request.body)]
   throw new Error(`the SDK sent an unexpected kind of body: ${typeof request.body}`)
 }
 
@@ -127,12 +124,8 @@ const toSdkResponse = (request: WebResource, { status, headers, body }: HttpResp
   for (const [name, value] of Object.entries(headers)) {
     if (value !== undefined) copied.set(name, Array.isArray(value) ? value.join(", ") : value)
   }
-  return {
-    request,
-    status,
-    headers: copied,
-    ...(isDownload(request) ? { readableStreamBody: toStream(body) } : { bodyAsText: body.toString("utf8") })
-  }
+  const content = isDownload(request) ? { readableStreamBody: toStream(body) } : { bodyAsText: body.toString("utf8") }
+  return { request, status, headers: copied, ...content }
 }
 
 /** Creates a stream with a single piece. `Readable.from` would take ten iterations of the event loop. */

@@ -21,7 +21,8 @@ import { objectStoreLimits } from "#backends/object/limits.ts"
 import { parseJson } from "#core/model/json.ts"
 import { blockingCalls } from "./call.ts"
 import { BUCKET_MARKER, TEMPORARY_DIRECTORY } from "./layout.ts"
-import { DirectoryFault, errnoOf, isAbsence, unlessAbsent } from "./error.ts"
+import { DirectoryFault, isAbsence, unlessAbsent, invalidRequest, unavailable } from "./error.ts"
+import { errnoOf } from "#backends/errno.ts"
 
 export interface DirectoryBucket {
   readonly bucket: string
@@ -61,7 +62,7 @@ export const openBucket = async (options: BucketOptions): Promise<DirectoryBucke
     if (opening === "make") await mkdir(directory, { recursive: true })
     else if (opening !== "mark") throw notThere(bucket)
     await makeBucket(bucket)
-    if (!(await hasMarker(bucket))) throw new DirectoryFault("Unavailable", `${directory} lost its ${BUCKET_MARKER}`)
+    if (!(await hasMarker(bucket))) throw unavailable(`${directory} lost its ${BUCKET_MARKER}`)
   }
   if (opening === "untouched") return bucket
   await makeDirectory(join(directory, TEMPORARY_DIRECTORY))
@@ -71,11 +72,7 @@ export const openBucket = async (options: BucketOptions): Promise<DirectoryBucke
 
 /** Throws Unavailable if the directory does not have the bucket's marker. */
 export const requireBucket = async (bucket: DirectoryBucket): Promise<void> => {
-  try {
-    await stat(join(bucket.directory, BUCKET_MARKER))
-  } catch (error) {
-    throw bucketFault(bucket, error)
-  }
+  if ((await unlessAbsent(stat(join(bucket.directory, BUCKET_MARKER)))) === undefined) throw notThere(bucket)
 }
 
 /** The synchronous form of `requireBucket`, for threads that are allowed to block. */
@@ -83,17 +80,12 @@ export const requireBucketBlocking = (bucket: DirectoryBucket): void => {
   try {
     blockingCalls.stat(join(bucket.directory, BUCKET_MARKER))
   } catch (error) {
-    throw bucketFault(bucket, error)
+    throw isAbsence(error) ? notThere(bucket) : error
   }
 }
 
-const bucketFault = (bucket: DirectoryBucket, error: unknown): unknown => (isAbsence(error) ? notThere(bucket) : error)
-
 const notThere = ({ directory }: DirectoryBucket): DirectoryFault =>
-  new DirectoryFault(
-    "Unavailable",
-    `${directory} does not exist or is not a bucket (no ${BUCKET_MARKER}): is its volume mounted?`
-  )
+  unavailable(`${directory} does not exist or is not a bucket (no ${BUCKET_MARKER}): is its volume mounted?`)
 
 export const temporaryPath = (bucket: DirectoryBucket): string =>
   `${bucket.directory}/${TEMPORARY_DIRECTORY}/${bucket.owner}~${threadId}.${nextTemporary++}`
@@ -132,26 +124,15 @@ const hasMarker = async (bucket: DirectoryBucket): Promise<boolean> => {
     if (errnoOf(error) === "ENOENT") return false
     throw error
   }
-  const marker = parseMarker(text)
-  if (marker === undefined) throw new DirectoryFault("Corrupt", `${path} is damaged: ${text.slice(0, 100)}`)
-  if (marker.format !== MARKER_FORMAT) {
-    throw new DirectoryFault(
-      "InvalidRequest",
-      `${path} has format ${marker.format}, but this release supports ${MARKER_FORMAT}`
-    )
-  }
-  if (marker.bucket !== bucket.bucket) {
-    throw new DirectoryFault(
-      "InvalidRequest",
-      `${bucket.directory} is bucket "${marker.bucket}", not "${bucket.bucket}": correct its directory or its name`
-    )
-  }
-  return true
-}
-
-const parseMarker = (text: string): { readonly format: number; readonly bucket: string } | undefined => {
-  const { format, bucket } = Object(parseJson(text)) as { readonly format?: unknown; readonly bucket?: unknown }
-  return typeof format === "number" && typeof bucket === "string" ? { format, bucket } : undefined
+  const { format, bucket: name } = Object(parseJson(text)) as { readonly format?: unknown; readonly bucket?: unknown }
+  if (typeof format !== "number" || typeof name !== "string")
+    throw new DirectoryFault("Corrupt", `${path} is damaged: ${text.slice(0, 100)}`)
+  if (format !== MARKER_FORMAT)
+    throw invalidRequest(`${path} has format ${format}, but this release supports ${MARKER_FORMAT}`)
+  if (name === bucket.bucket) return true
+  throw invalidRequest(
+    `${bucket.directory} is bucket "${name}", not "${bucket.bucket}": correct its directory or its name`
+  )
 }
 
 /**
@@ -160,14 +141,12 @@ const parseMarker = (text: string): { readonly format: number; readonly bucket: 
  */
 const makeBucket = async (bucket: DirectoryBucket): Promise<void> => {
   const { directory, fsync } = bucket
-  const names = await readdir(directory).catch((error: unknown) => {
-    throw bucketFault(bucket, error)
-  })
+  const names = await unlessAbsent(readdir(directory))
+  if (names === undefined) throw notThere(bucket)
   if (names.includes(BUCKET_MARKER)) return
   const foreign = names.find((name) => !FOREIGN_NAMES.has(name))
   if (foreign !== undefined) {
-    throw new DirectoryFault(
-      "InvalidRequest",
+    throw invalidRequest(
       `${directory} is not a bucket (it has no ${BUCKET_MARKER}) and is not empty ("${foreign}"): specify an empty directory`
     )
   }

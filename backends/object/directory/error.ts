@@ -10,6 +10,7 @@
 // A bucket's worker threads load this file. It therefore imports only types from the `ObjectStore` interface's module,
 // because that module loads Effect.
 import type { ObjectStoreReason } from "#core/ports/object-store.ts"
+import { errnoOf } from "#backends/errno.ts"
 
 /** An error with an explicit reason, for cases in which the errno would be too imprecise. */
 export class DirectoryFault extends Error {
@@ -22,8 +23,9 @@ export class DirectoryFault extends Error {
   }
 }
 
-export const errnoOf = (error: unknown): string =>
-  error instanceof Error && "code" in error && typeof error.code === "string" ? error.code : ""
+export const invalidRequest = (why: string): DirectoryFault => new DirectoryFault("InvalidRequest", why)
+
+export const unavailable = (why: string): DirectoryFault => new DirectoryFault("Unavailable", why)
 
 /**
  * Returns whether the error reports that the path or one of its parents does not exist. In that case, either the object

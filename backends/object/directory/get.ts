@@ -9,7 +9,7 @@ import { constants } from "node:fs"
 import { limits } from "#core/model/limits.ts"
 import { type DirectoryBucket, requireBucketBlocking } from "./bucket.ts"
 import { blockingCalls } from "./call.ts"
-import { DirectoryFault, isAbsence } from "./error.ts"
+import { DirectoryFault, isAbsence, invalidRequest } from "./error.ts"
 import type { GetRequest } from "./messages.ts"
 import { resolveRange } from "#backends/object/bytes.ts"
 
@@ -32,10 +32,7 @@ export const getFile = (bucket: DirectoryBucket, { key, range, into }: GetReques
       throw new DirectoryFault("RangeNotSatisfiable", `the object has ${status.size} bytes`)
     }
     if (part.length > limits.objectBytesMax) {
-      throw new DirectoryFault(
-        "InvalidRequest",
-        `one get returns at most ${limits.objectBytesMax} bytes: request a range`
-      )
+      throw invalidRequest(`one get returns at most ${limits.objectBytesMax} bytes: request a range`)
     }
     const fits = into !== undefined && part.length <= into.length
     // A new buffer does not come from Node's pool, because it is transferred as a whole.

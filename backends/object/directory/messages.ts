@@ -20,15 +20,18 @@ export interface ThreadOptions {
   readonly priority: WorkPriority
 }
 
-export interface PutRequest {
-  readonly kind: "put"
-  readonly id: number
-  /** The call's index in `abandoned`. */
-  readonly slot: number
+export interface DirectoryPut {
   readonly key: string
   /** The agent does not change the body until the thread has responded. */
   readonly chunks: ReadonlyArray<Uint8Array>
   readonly mode: PutMode
+}
+
+export interface PutRequest extends DirectoryPut {
+  readonly kind: "put"
+  readonly id: number
+  /** The call's index in `abandoned`. */
+  readonly slot: number
 }
 
 export interface GetRequest {
@@ -41,7 +44,7 @@ export interface GetRequest {
   readonly into: Uint8Array | undefined
 }
 
-export type ToThread = ReadonlyArray<PutRequest | GetRequest>
+export type ThreadRequest = PutRequest | GetRequest
 
 /** Each call gets one response, when the thread has finished with the call and its buffers. */
 export type ThreadResponse =

@@ -14,21 +14,15 @@
 import { type Stats, constants } from "node:fs"
 import { directoriesOf } from "#backends/object/key-directories.ts"
 import { objectStoreLimits } from "#backends/object/limits.ts"
-import { makeDirectory, requireBucketBlocking, syncDirectory, temporaryPath } from "./bucket.ts"
-import type { DirectoryBucket } from "./bucket.ts"
-import { blockingCalls } from "./call.ts"
-import type { DirectoryCall } from "./call.ts"
-import { DirectoryFault, errnoOf, isAbsence } from "./error.ts"
+import { makeDirectory, requireBucketBlocking, syncDirectory, temporaryPath, type DirectoryBucket } from "./bucket.ts"
+import { blockingCalls, type DirectoryCall } from "./call.ts"
+import { DirectoryFault, isAbsence, unavailable, invalidRequest } from "./error.ts"
 import type { PutMode } from "#backends/object/request-check.ts"
 import { ChunkCursor } from "#backends/chunk-cursor.ts"
+import type { DirectoryPut } from "./messages.ts"
+import { errnoOf } from "#backends/errno.ts"
 
 const { open, writev, fdatasync, link, rename, fstat, stat, close, unlink } = blockingCalls
-
-export interface DirectoryPut {
-  readonly key: string
-  readonly chunks: ReadonlyArray<Uint8Array>
-  readonly mode: PutMode
-}
 
 export const putFile = async (
   bucket: DirectoryBucket,
@@ -38,7 +32,7 @@ export const putFile = async (
   const file: PutFile = { temporary: temporaryPath(bucket), key, mode, descriptor: -1, isLinkSent: false }
   try {
     await openTemporary(bucket, file)
-    await writeAll(file.descriptor, chunks)
+    writeAll(file.descriptor, chunks)
     if (bucket.fsync) fdatasync(file.descriptor)
     await linkFinal(bucket, file, call)
     if (bucket.fsync) await syncDirectories(bucket, key)
@@ -55,15 +49,11 @@ const cleanUp = (file: PutFile): void => {
   try {
     close(file.descriptor)
   } finally {
-    tryUnlink(file.temporary)
-  }
-}
-
-const tryUnlink = (path: string): void => {
-  try {
-    unlink(path)
-  } catch {
-    // The error does not affect the result of the put.
+    try {
+      unlink(file.temporary)
+    } catch {
+      // The error does not affect the result of the put.
+    }
   }
 }
 
@@ -72,33 +62,27 @@ const tryUnlink = (path: string): void => {
  * of chunks is split (`IOV_MAX`) and file systems may do short writes. `writeOnce` is a parameter so that tests can
  * simulate short writes.
  */
-export const writeAll = async (
+export const writeAll = (
   descriptor: number,
   chunks: ReadonlyArray<Uint8Array>,
-  writeOnce: WriteOnce = (into, some) => ({ bytesWritten: writev(into, some) })
-): Promise<void> => {
+  writeOnce: WriteOnce = writev
+): void => {
   const body = new ChunkCursor(chunks)
   let idleWrites = 0
   while (body.bytesLeft > 0) {
-    const bytesWritten = await writeSome(descriptor, body.peek(objectStoreLimits.directoryWriteBytes), writeOnce)
+    const bytesWritten = writeSome(descriptor, body.peek(objectStoreLimits.directoryWriteBytes), writeOnce)
     if (bytesWritten < 0 || bytesWritten > body.bytesLeft) {
-      throw new DirectoryFault(
-        "Unavailable",
-        `a write reported an impossible result: ${bytesWritten} of ${body.bytesLeft} bytes`
-      )
+      throw unavailable(`a write reported an impossible result: ${bytesWritten} of ${body.bytesLeft} bytes`)
     }
     idleWrites = bytesWritten === 0 ? idleWrites + 1 : 0
     if (idleWrites >= objectStoreLimits.directoryIdleWritesMax) {
-      throw new DirectoryFault("Unavailable", `${idleWrites} consecutive writes made no progress`)
+      throw unavailable(`${idleWrites} consecutive writes made no progress`)
     }
     body.skip(bytesWritten)
   }
 }
 
-export type WriteOnce = (
-  descriptor: number,
-  chunks: ReadonlyArray<Uint8Array>
-) => { readonly bytesWritten: number } | Promise<{ readonly bytesWritten: number }>
+export type WriteOnce = (descriptor: number, chunks: ReadonlyArray<Uint8Array>) => number
 
 interface PutFile {
   readonly temporary: string
@@ -127,13 +111,9 @@ const openTemporary = async (bucket: DirectoryBucket, file: PutFile): Promise<vo
   }
 }
 
-const writeSome = async (
-  descriptor: number,
-  chunks: ReadonlyArray<Uint8Array>,
-  writeOnce: WriteOnce
-): Promise<number> => {
+const writeSome = (descriptor: number, chunks: ReadonlyArray<Uint8Array>, writeOnce: WriteOnce): number => {
   try {
-    return (await writeOnce(descriptor, chunks)).bytesWritten
+    return writeOnce(descriptor, chunks)
   } catch (error) {
     if (errnoOf(error) === "EAGAIN") return 0
     throw error
@@ -147,8 +127,7 @@ const writeSome = async (
 const linkFinal = async (bucket: DirectoryBucket, file: PutFile, call: DirectoryCall<void>): Promise<void> => {
   const path = `${bucket.directory}/${file.key}`
   for (let attempt = 1; ; attempt++) {
-    if (call.isAbandoned())
-      throw new DirectoryFault("Unavailable", "the call was cancelled before the object got its name")
+    if (call.isAbandoned()) throw unavailable("the call was cancelled before the object got its name")
     try {
       file.isLinkSent = true
       if (file.mode === "replacing") rename(file.temporary, path)
@@ -179,7 +158,7 @@ const settleTaken = (path: string, file: PutFile): void => {
   const taken = stat(path)
   if (isOwn(taken, file)) return
   if (taken.isFile()) throw new NameTaken(path)
-  throw new DirectoryFault("InvalidRequest", `key "${file.key}" is a directory of other keys`)
+  throw invalidRequest(`key "${file.key}" is a directory of other keys`)
 }
 
 const isOwn = ({ ino, dev }: Stats, file: PutFile): boolean => {
@@ -213,28 +192,25 @@ const makeDirectories = async (bucket: DirectoryBucket, key: string): Promise<vo
  * directory higher up is synced only once for each new subdirectory.
  */
 const syncDirectories = async (bucket: DirectoryBucket, key: string): Promise<void> => {
-  const directories = directoriesOf(key)
   const { durableDirectories } = bucket
-  for (let index = 0; index < directories.length; index++) {
-    const directory = directories[index]!
-    if (durableDirectories.has(directory)) continue
-    await syncDirectory(index === 0 ? bucket.directory : `${bucket.directory}/${directories[index - 1]!}`)
-    if (durableDirectories.size >= objectStoreLimits.directoriesRemembered) durableDirectories.clear()
-    durableDirectories.add(directory)
+  let parent = bucket.directory
+  for (const directory of directoriesOf(key)) {
+    if (!durableDirectories.has(directory)) {
+      await syncDirectory(parent)
+      if (durableDirectories.size >= objectStoreLimits.directoriesRemembered) durableDirectories.clear()
+      durableDirectories.add(directory)
+    }
+    parent = `${bucket.directory}/${directory}`
   }
-  const parent = directories[directories.length - 1]
-  await syncDirectory(parent === undefined ? bucket.directory : `${bucket.directory}/${parent}`)
+  await syncDirectory(parent)
 }
 
 /**
  * Makes an existing name durable before `AlreadyExists` is returned. A caller that retries a put may conclude from that
  * error that its earlier attempt succeeded, although the earlier attempt may not have synced the name to disk.
  */
-const syncTaken = async (bucket: DirectoryBucket, key: string, taken: NameTaken): Promise<unknown> => {
-  try {
-    await syncDirectories(bucket, key)
-    return taken
-  } catch (error) {
-    return error
-  }
-}
+const syncTaken = (bucket: DirectoryBucket, key: string, taken: NameTaken): Promise<unknown> =>
+  syncDirectories(bucket, key).then(
+    () => taken,
+    (error: unknown) => error
+  )

@@ -11,7 +11,6 @@ import { limits } from "#core/model/limits.ts"
 import { objectStoreLimits } from "#backends/object/limits.ts"
 import {
   definiteError,
-  type ObjectBytes,
   type ObjectStore,
   ObjectStoreError,
   type StoreCall,
@@ -20,13 +19,12 @@ import {
 import { WorkPriority } from "#core/ports/workers.ts"
 import { type DirectoryBucket, type BucketOptions, openBucket, requireBucket } from "./bucket.ts"
 import { type CallFailure, type DirectoryCall, rmdir, stat, unlink } from "./call.ts"
-import { DirectoryFault, fixOf, isAbsence, outcomeOf, reasonOf, unlessAbsent } from "./error.ts"
+import { DirectoryFault, fixOf, isAbsence, outcomeOf, reasonOf, unlessAbsent, unavailable } from "./error.ts"
 import { BUCKET_MARKER } from "./layout.ts"
-import { BucketThreads } from "./threads.ts"
+import { BucketThreads, type BucketThreadsOptions } from "./threads.ts"
 import {
   checkingRequests,
   type ObjectOperation,
-  type PutMode,
   findKeyProblem,
   type ListRequest
 } from "#backends/object/request-check.ts"
@@ -34,101 +32,70 @@ import { Budget } from "#core/model/budget.ts"
 import { readdir } from "node:fs/promises"
 
 /** Opens the bucket in the directory. `opening` controls whether the bucket may be created. */
-export const make = (options: DirectoryStoreOptions): Effect.Effect<ObjectStore, ObjectStoreError, Scope.Scope> =>
-  Effect.map(
-    Effect.acquireRelease(
-      open(options),
-      ({ bucket, putThreads, getThreads }) =>
-        Effect.sync(() => {
-          bucket.isClosed = true
-          putThreads.foreground.close()
-          putThreads.background.close()
-          getThreads.close()
-        }),
-      // Opening is interruptible, because a directory may hang. An interruption leaves nothing to release, because the
-      // bucket's threads start only with the first call.
-      { interruptible: true }
-    ),
-    makeStore
-  )
+export const make = ({
+  workerUrl = new URL("./worker.ts", import.meta.url),
+  ...options
+}: DirectoryStoreOptions): Effect.Effect<ObjectStore, ObjectStoreError, Scope.Scope> =>
+  // The bucket's threads start only with the first call, so an interrupted opening leaves nothing to release.
+  Effect.tryPromise({
+    try: () => openBucket(options),
+    catch: (cause) =>
+      toObjectStoreError({ operation: "head", bucket: options.bucket, key: BUCKET_MARKER, changing: false, cause })
+  }).pipe(Effect.flatMap((bucket) => makeStore(bucket, workerUrl)))
 
 interface DirectoryStoreOptions extends BucketOptions {
   /** The script that the bucket's threads run. The bundled program passes the URL of its bundled copy. */
   readonly workerUrl?: URL
 }
 
-interface OpenStore {
-  readonly bucket: DirectoryBucket
-  /** A producer's put would otherwise wait in a thread's queue for the large objects of a merge or a repair. */
-  readonly putThreads: Readonly<Record<WorkPriority, BucketThreads>>
-  readonly getThreads: BucketThreads
-}
-
-const open = ({ workerUrl, ...options }: DirectoryStoreOptions): Effect.Effect<OpenStore, ObjectStoreError> =>
-  Effect.tryPromise({
-    try: async () => {
-      const bucket = await openBucket(options)
-      const place = { bucket, workerUrl: workerUrl ?? new URL("./worker.ts", import.meta.url) }
-      const makePutThreads = (priority: WorkPriority): BucketThreads =>
-        new BucketThreads({
-          ...place,
-          work: "put",
-          priority,
-          callsMax: objectStoreLimits.directoryPutsRunning,
-          threadsMax: bucket.fsync && priority === "foreground" ? objectStoreLimits.directoryPutThreadsSyncing : 1,
-          behindMs: 0
-        })
-      return {
-        bucket,
-        putThreads: { foreground: makePutThreads("foreground"), background: makePutThreads("background") },
-        getThreads: new BucketThreads({
-          ...place,
-          work: "get",
-          callsMax: objectStoreLimits.directoryGetsRunning,
-          threadsMax: objectStoreLimits.directoryGetThreads,
-          behindMs: objectStoreLimits.directoryGetsBehindMs
-        })
-      }
-    },
-    catch: (cause) =>
-      toObjectStoreError({ operation: "head", bucket: options.bucket, key: BUCKET_MARKER, changing: false, cause })
+const makeStore = Effect.fnUntraced(function* (bucket: DirectoryBucket, workerUrl: URL) {
+  const makeLane = (options: Omit<BucketThreadsOptions, "bucket" | "workerUrl">): Required<Lane> => ({
+    limiter: new Budget(options.callsMax),
+    threads: new BucketThreads({ ...options, bucket, workerUrl })
   })
-
-const makeStore = ({ bucket, putThreads, getThreads }: OpenStore): ObjectStore => {
-  const others = new Budget(directoryCallsRunning(process.env["UV_THREADPOOL_SIZE"]))
-  const { directoryPutsRunning } = objectStoreLimits
-  const puts = { foreground: new Budget(directoryPutsRunning), background: new Budget(directoryPutsRunning) }
-  const gets = new Budget(objectStoreLimits.directoryGetsRunning)
-  const put = (key: string, chunks: ReadonlyArray<Uint8Array>, mode: PutMode) =>
-    Effect.withFiber<void, ObjectStoreError>((fiber) => {
-      const priority = fiber.getRef(WorkPriority)
-      const threads = putThreads[priority]
-      return runLimited<void>(
-        { bucket, limiter: puts[priority], operation: "put", key, onGiveUp: (call) => threads.giveUp(call) },
-        (call) => threads.put({ key, chunks, mode }, call)
-      )
+  const makePutLane = (priority: WorkPriority, threadsMax: number) =>
+    makeLane({ work: "put", priority, callsMax: objectStoreLimits.directoryPutsRunning, threadsMax, behindMs: 0 })
+  // Without a lane of its own, a producer's put would wait for the large objects of a merge or a repair.
+  const puts = {
+    foreground: makePutLane("foreground", bucket.fsync ? objectStoreLimits.directoryPutThreadsSyncing : 1),
+    background: makePutLane("background", 1)
+  }
+  const gets = makeLane({
+    work: "get",
+    callsMax: objectStoreLimits.directoryGetsRunning,
+    threadsMax: objectStoreLimits.directoryGetThreads,
+    behindMs: objectStoreLimits.directoryGetsBehindMs
+  })
+  const others = { limiter: new Budget(directoryCallsRunning(process.env["UV_THREADPOOL_SIZE"])) }
+  yield* Effect.addFinalizer(() =>
+    Effect.sync(() => {
+      bucket.isClosed = true
+      for (const { threads } of [puts.foreground, puts.background, gets]) threads.close()
     })
+  )
+  const read = <A>(operation: ObjectOperation, key: string, work: (isAbandoned: () => boolean) => Promise<A>) =>
+    runLimited<A>({ bucket, lane: others, operation, key }, (call) =>
+      work(call.isAbandoned).then(call.succeed, (cause: unknown) => call.fail({ key, changing: false, cause }))
+    )
   return checkingRequests({
     bucket: bucket.bucket,
-    put: (key, chunks) => put(key, chunks, "if-absent"),
-    replace: (key, chunks) => put(key, chunks, "replacing"),
+    write: (key, chunks, mode) =>
+      Effect.withFiber((fiber) => {
+        const lane = puts[fiber.getRef(WorkPriority)]
+        return runLimited<void>({ bucket, lane, operation: "put", key }, (call) =>
+          lane.threads.put({ key, chunks, mode }, call)
+        )
+      }),
     get: (key, range, into) =>
-      runLimited<ObjectBytes>(
-        { bucket, limiter: gets, operation: "get", key, onGiveUp: (call) => getThreads.giveUp(call) },
-        (call) => getThreads.get({ key, range, into }, call)
-      ),
-    head: (key) =>
-      runLimited({ bucket, limiter: others, operation: "head", key }, (call) => headFile(bucket, key, call)),
-    list: (request) =>
-      runLimited({ bucket, limiter: others, operation: "list", key: request.prefix }, (call) =>
-        listFiles(bucket, request, call)
-      ),
+      runLimited({ bucket, lane: gets, operation: "get", key }, (call) => gets.threads.get({ key, range, into }, call)),
+    head: (key) => read("head", key, () => headFile(bucket, key)),
+    list: (request) => read("list", request.prefix, (isAbandoned) => listFiles(bucket, request, isAbandoned)),
     deleteMany: (keys) =>
-      runLimited({ bucket, limiter: others, operation: "delete", key: keys[0] ?? "" }, (call) =>
+      runLimited({ bucket, lane: others, operation: "delete", key: keys[0] ?? "" }, (call) =>
         deleteFiles(bucket, keys, call)
       )
   })
-}
+})
 
 /**
  * Returns the number of concurrent calls that one bucket may run on libuv's threads. It is a third of
@@ -141,18 +108,20 @@ export const directoryCallsRunning = (threadsSetting: string | undefined): numbe
   return Math.max(1, Math.min(limits.directoryCallsRunning, Math.floor(threads / 3)))
 }
 
-interface CallPlace<A> {
-  readonly bucket: DirectoryBucket
+/** The slots for one kind of call, and the threads that run those calls, unless libuv's threads do. */
+interface Lane {
   /**
    * Limits the number of calls in progress. A directory that hangs, such as a dead network mount, blocks each thread
    * that touches it. To keep it from blocking all of libuv's threads, a call keeps its slot until its last system call
    * has returned, even if the caller gives up.
    */
   readonly limiter: Budget
-  readonly operation: ObjectOperation
-  readonly key: string
-  /** Notifies the thread that is working on the call when the caller gives up. */
-  readonly onGiveUp?: (call: DirectoryCall<A>) => void
+  readonly threads?: BucketThreads
+}
+
+interface CallPlace extends Omit<StoreCall, "bucket"> {
+  readonly bucket: DirectoryBucket
+  readonly lane: Lane
 }
 
 /**
@@ -160,39 +129,38 @@ interface CallPlace<A> {
  * caller gave up.
  */
 const runLimited = <A>(
-  place: CallPlace<A>,
+  place: CallPlace,
   work: (call: DirectoryCall<A>) => Promise<void>
 ): Effect.Effect<A, ObjectStoreError> =>
   Effect.callback<A, ObjectStoreError>((resume) => {
-    const { bucket, limiter } = place
+    const { bucket, operation } = place
+    const { limiter, threads } = place.lane
     let isGivenUp = false
     const call: DirectoryCall<A> = {
       isAbandoned: () => isGivenUp || bucket.isClosed,
       succeed: (result) => resume(Effect.succeed(result)),
-      fail: (failure) =>
-        resume(Effect.fail(toObjectStoreError({ operation: place.operation, bucket: bucket.bucket, ...failure })))
+      fail: (failure) => resume(Effect.fail(toObjectStoreError({ operation, bucket: bucket.bucket, ...failure })))
     }
     const begin = () => {
       if (bucket.isClosed) {
-        resume(Effect.fail(unavailable(place, "the store was closed")))
-        limiter.release(1)
-        return
+        resume(Effect.fail(refusal(place, "the store was closed")))
+        return limiter.release(1)
       }
       void work(call)
         .catch((defect: unknown) => resume(Effect.die(defect)))
         .finally(() => limiter.release(1))
     }
     if (limiter.waiting >= objectStoreLimits.storeCallsWaiting)
-      return resume(Effect.fail(unavailable(place, "too many calls are waiting for the bucket")))
+      return resume(Effect.fail(refusal(place, "too many calls are waiting for the bucket")))
     const leaveQueue = limiter.reserve(1, begin)
     return Effect.sync(() => {
       isGivenUp = true
       leaveQueue()
-      place.onGiveUp?.(call)
+      threads?.giveUp(call)
     })
   })
 
-const unavailable = ({ bucket, operation, key }: Omit<CallPlace<never>, "onGiveUp">, why: string): ObjectStoreError =>
+const refusal = ({ bucket, operation, key }: CallPlace, why: string): ObjectStoreError =>
   definiteError("Unavailable", { operation, bucket: bucket.bucket, key }, `${bucket.directory}: ${why}`)
 
 export const toObjectStoreError = ({ changing, cause, ...call }: StoreCall & CallFailure): ObjectStoreError => {
@@ -205,22 +173,16 @@ export const toObjectStoreError = ({ changing, cause, ...call }: StoreCall & Cal
  * Deletes the keys one at a time, and stops at the first error. Deletions are not synced to disk. If a file reappears
  * after a crash of the machine, it is an orphan that nothing refers to, and it is deleted again later.
  */
-const deleteFiles = async (
-  bucket: DirectoryBucket,
-  keys: ReadonlyArray<string>,
-  call: DirectoryCall<void>
-): Promise<void> => {
+const deleteFiles = async (bucket: DirectoryBucket, keys: ReadonlyArray<string>, call: DirectoryCall<void>) => {
   let changing = false
   const directories = new Set<string>()
   for (const key of keys) {
     try {
-      if (call.isAbandoned())
-        throw new DirectoryFault("Unavailable", "the call was cancelled before all keys were deleted")
+      if (call.isAbandoned()) throw unavailable("the call was cancelled before all keys were deleted")
       await deleteFile(bucket, key, () => (changing = true))
       directories.add(key.slice(0, Math.max(0, key.lastIndexOf("/"))))
     } catch (cause) {
-      call.fail({ key, changing, cause })
-      return
+      return call.fail({ key, changing, cause })
     }
   }
   // The cleanup does not affect the result of the call.
@@ -258,57 +220,26 @@ const removeEmpty = async (bucket: DirectoryBucket, directory: string): Promise<
  * such file" from an unmounted volume would be mistaken for a lost object. The bucket's marker is therefore checked
  * whenever a file is missing.
  */
-const headFile = async (bucket: DirectoryBucket, key: string, call: DirectoryCall<ObjectHead>): Promise<void> => {
-  try {
-    const status = await stat(`${bucket.directory}/${key}`)
-    if (!status.isFile()) throw new DirectoryFault("NotFound", `${key} is not an object`)
-    call.succeed({ key, objectBytes: status.size })
-  } catch (error) {
-    const cause = await settleAbsence(bucket, error)
-    call.fail({ key, changing: false, cause })
-  }
-}
-
-const listFiles = async (
-  bucket: DirectoryBucket,
-  request: ListRequest,
-  call: DirectoryCall<ReadonlyArray<ObjectHead>>
-): Promise<void> => {
-  try {
-    const result = await walk(bucket, request, call)
-    // An unmounted volume would look like an empty bucket.
+const headFile = async (bucket: DirectoryBucket, key: string): Promise<ObjectHead> => {
+  const status = await stat(`${bucket.directory}/${key}`).catch(async (error: unknown) => {
+    if (!isAbsence(error)) throw error
     await requireBucket(bucket)
-    call.succeed(result)
-  } catch (cause) {
-    call.fail({ key: request.prefix, changing: false, cause })
-  }
-}
-
-const settleAbsence = async (bucket: DirectoryBucket, error: unknown): Promise<unknown> => {
-  if (!isAbsence(error)) return error
-  try {
-    await requireBucket(bucket)
-    return new DirectoryFault("NotFound", String(error))
-  } catch (bucketError) {
-    return bucketError
-  }
+    throw new DirectoryFault("NotFound", String(error))
+  })
+  if (!status.isFile()) throw new DirectoryFault("NotFound", `${key} is not an object`)
+  return { key, objectBytes: status.size }
 }
 
 /**
  * Walks the tree depth first, in key order. Directory names are sorted with a trailing "/", as they appear in keys.
  * Directories that cannot contain a matching key are not read.
  */
-const walk = async (
-  bucket: DirectoryBucket,
-  request: ListRequest,
-  call: DirectoryCall<ReadonlyArray<ObjectHead>>
-): Promise<ReadonlyArray<ObjectHead>> => {
+const listFiles = async (bucket: DirectoryBucket, request: ListRequest, isAbandoned: () => boolean) => {
   const found: Array<ObjectHead> = []
   /** A stack of the paths that are still to be visited. A path that ends with "/" is a directory. */
   const left: Array<string> = [request.prefix.slice(0, request.prefix.lastIndexOf("/") + 1)]
   while (left.length > 0 && found.length < request.limit) {
-    if (call.isAbandoned())
-      throw new DirectoryFault("Unavailable", "the call was cancelled before the list was complete")
+    if (isAbandoned()) throw unavailable("the call was cancelled before the list was complete")
     const next = left.pop()!
     if (next === "" || next.endsWith("/")) {
       const names = await listNames(bucket, next, request)
@@ -320,15 +251,13 @@ const walk = async (
     const status = await unlessAbsent(stat(`${bucket.directory}/${next}`))
     if (status !== undefined) found.push({ key: next, objectBytes: status.size })
   }
+  // An unmounted volume would look like an empty bucket.
+  await requireBucket(bucket)
   return found
 }
 
 /** Returns the sorted names in a directory that may lead to matching keys. The names of subdirectories end with "/". */
-const listNames = async (
-  bucket: DirectoryBucket,
-  directory: string,
-  request: ListRequest
-): Promise<ReadonlyArray<string>> => {
+const listNames = async (bucket: DirectoryBucket, directory: string, request: ListRequest): Promise<Array<string>> => {
   if (directory !== "" && findKeyProblem(directory.slice(0, -1)) !== undefined) return []
   const names: Array<string> = []
   for (const entry of (await unlessAbsent(readdir(`${bucket.directory}/${directory}`, { withFileTypes: true }))) ??

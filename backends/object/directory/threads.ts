@@ -19,14 +19,13 @@ import type { WorkPriority } from "#core/ports/workers.ts"
 import { type SupervisedThread, Supervisor } from "#backends/threads/supervisor.ts"
 import { type DirectoryBucket } from "./bucket.ts"
 import { type DirectoryCall } from "./call.ts"
-import { type DirectoryPut } from "./put.ts"
-import { DirectoryFault } from "./error.ts"
+import { DirectoryFault, unavailable } from "./error.ts"
 import {
   type FromThread,
-  type GetRequest,
-  type PutRequest,
   type ThreadResponse,
-  type ThreadOptions
+  type ThreadOptions,
+  type ThreadRequest,
+  type DirectoryPut
 } from "./messages.ts"
 
 export interface BucketThreadsOptions {
@@ -53,7 +52,7 @@ interface DirectoryGet {
 
 /** A call that has been handed to a thread. */
 interface PendingCall {
-  readonly request: PutRequest | GetRequest
+  readonly request: ThreadRequest
   readonly requestedAtMs: number
   readonly call: DirectoryCall<void> | DirectoryCall<ObjectBytes>
   readonly left: () => void
@@ -64,7 +63,7 @@ export class BucketThreads {
   readonly #threadOptions: ThreadOptions
   readonly #abandoned: Int32Array
   readonly #freeSlots: Array<number>
-  readonly #slots = new Map<PendingCall["call"], number>()
+  readonly #slots = new Map<object, number>()
   readonly #threads: Array<BucketThread> = []
   readonly #supervisor: Supervisor
   #nextId = 0
@@ -103,7 +102,7 @@ export class BucketThreads {
    * Marks the call as abandoned. An abandoned put must not make its object visible if it has not done so yet. An
    * abandoned get may be skipped.
    */
-  giveUp(call: PendingCall["call"]): void {
+  giveUp(call: object): void {
     const slot = this.#slots.get(call)
     if (slot !== undefined) Atomics.store(this.#abandoned, slot, 1)
   }
@@ -118,11 +117,7 @@ export class BucketThreads {
   }
 
   /** `prepare` returns a request that has one reference to each of its buffers. */
-  #run(
-    key: string,
-    call: PendingCall["call"],
-    prepare: (id: number, slot: number) => PutRequest | GetRequest
-  ): Promise<void> {
+  #run(key: string, call: PendingCall["call"], prepare: (id: number, slot: number) => ThreadRequest): Promise<void> {
     return new Promise((left) => {
       const thread = this.#freeSlots.length === 0 ? undefined : this.#pickThread()
       if (thread === undefined) {
@@ -180,7 +175,7 @@ export class BucketThreads {
 }
 
 class BucketThread {
-  readonly #thread: SupervisedThread<PutRequest | GetRequest>
+  readonly #thread: SupervisedThread<ThreadRequest>
   readonly #pending = new Map<number, PendingCall>()
   #loadedAtMs = Infinity
   #isEnding = false
@@ -224,10 +219,8 @@ class BucketThread {
     this.#pending.set(request.id, pending)
     // The only ordinary buffers in a request are the copies that `lendChunks` has made.
     const copies = buffersOf(request).filter((buffer) => !isShared(buffer))
-    this.#thread.outbox.add(
-      request,
-      copies.map(({ buffer }) => buffer as ArrayBuffer)
-    )
+    const transfer = copies.map(({ buffer }) => buffer as ArrayBuffer)
+    this.#thread.outbox.add(request, transfer)
   }
 
   end(): void {
@@ -291,7 +284,7 @@ const lendChunks = (chunks: ReadonlyArray<Uint8Array>): ReadonlyArray<Uint8Array
   return lent
 }
 
-const buffersOf = (request: PutRequest | GetRequest): ReadonlyArray<Uint8Array> => {
+const buffersOf = (request: ThreadRequest): ReadonlyArray<Uint8Array> => {
   if (request.kind === "put") return request.chunks
   return request.into === undefined ? [] : [request.into]
 }
@@ -307,5 +300,3 @@ const completeCall = ({ request, call }: PendingCall, response: ThreadResponse):
     ;(call as DirectoryCall<ObjectBytes>).succeed({ bytes, objectBytes })
   }
 }
-
-const unavailable = (why: string): DirectoryFault => new DirectoryFault("Unavailable", why)

@@ -8,9 +8,15 @@
 import { parentPort, workerData } from "node:worker_threads"
 import { lowerPriority } from "#backends/threads/background-priority.ts"
 import { assert } from "#core/model/assert.ts"
-import { type GetRequest, type PutRequest, ResponseBatcher, type ThreadOptions, type ToThread } from "./messages.ts"
+import {
+  type GetRequest,
+  type PutRequest,
+  ResponseBatcher,
+  type ThreadOptions,
+  type ThreadRequest
+} from "./messages.ts"
 import type { DirectoryBucket } from "./bucket.ts"
-import { DirectoryFault, fixOf, reasonOf } from "./error.ts"
+import { fixOf, reasonOf, unavailable } from "./error.ts"
 import { getFile } from "./get.ts"
 import { putFile } from "./put.ts"
 
@@ -25,7 +31,7 @@ const responses = new ResponseBatcher((held, transferred) => port.postMessage(he
  * The queued requests. The queue's length is limited, because the agent has a fixed number of call slots and sends only
  * one request for each slot.
  */
-const requests: Array<PutRequest | GetRequest> = []
+const requests: Array<ThreadRequest> = []
 let isRunning = false
 
 const isAbandoned = (slot: number): boolean =>
@@ -40,8 +46,7 @@ const addFailure = (id: number, changing: boolean, cause: unknown): void =>
 const get = (request: GetRequest): void => {
   const { id, slot } = request
   try {
-    if (isAbandoned(slot))
-      throw new DirectoryFault("Unavailable", "the call was cancelled before the object was opened")
+    if (isAbandoned(slot)) throw unavailable("the call was cancelled before the object was opened")
     const { bytes, objectBytes } = getFile(bucket, request)
     responses.add({ kind: "got", id, bytes, objectBytes }, performance.now())
   } catch (error) {
@@ -70,7 +75,7 @@ const run = async (): Promise<void> => {
   isRunning = false
 }
 
-port.on("message", (more: ToThread) => {
+port.on("message", (more: ReadonlyArray<ThreadRequest>) => {
   requests.push(...more)
   if (isRunning) return
   isRunning = true

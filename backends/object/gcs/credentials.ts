@@ -16,6 +16,7 @@ import { PLAIN_ACCESS, type ProxyVariables, type StoreAccess } from "#backends/o
 import { limits } from "#core/model/limits.ts"
 import { TunnelAgent } from "#backends/proxy-tunnels.ts"
 import { type TokenError } from "../failure-text.ts"
+import { isObject, parseJson } from "#core/model/json.ts"
 
 /** Returns the headers that authorize one request. Rejects with CloudFault. */
 export type Authorize = () => Promise<Readonly<Record<string, string>>>
@@ -97,18 +98,14 @@ const variable = (name: string): string | undefined => (process.env[name] === ""
 /** Returns a message if the text is not a valid credentials file. The message never quotes the text. */
 export const findCredentialsProblem = (json: string | undefined): string | undefined => {
   if (json === undefined) return undefined
-  try {
-    const { type } = JSON.parse(json) as { readonly type?: unknown }
-    if (typeof type === "string") return undefined
-  } catch {
-    // The problem is reported below. The parser's own message would quote the input.
-  }
+  const file = parseJson(json)
+  if (isObject(file) && typeof file["type"] === "string") return undefined
   return "credentials.json is not a Google credentials file: provide the whole JSON file from the console or gcloud, including its type field"
 }
 
 /** Extracts the parts of a Gaxios error that are safe to show. Its request and its configuration contain secrets. */
 const tokenErrorOf = (error: unknown): TokenError => {
-  const fields = (typeof error === "object" && error !== null ? error : {}) as {
+  const fields = Object(error) as {
     readonly code?: unknown
     readonly message?: unknown
     readonly response?: { readonly status?: unknown; readonly data?: { readonly error?: unknown } }

@@ -10,32 +10,18 @@
  */
 import type { ObjectStoreReason } from "#core/ports/object-store.ts"
 import { responseText, PROXY_FIX, type TokenError, noTokenText } from "#backends/object/failure-text.ts"
-import { clockFix, REASON_BY_STATUS, type StoreFailure } from "#backends/object/http/fault.ts"
+import { clockFix, REASON_BY_STATUS, type StoreFailure, type ErrorResponse } from "#backends/object/http/fault.ts"
 import { type ObjectOperation } from "#backends/object/request-check.ts"
 
-export interface GcsErrorResponse {
-  readonly operation: ObjectOperation
-  readonly status: number
-  /** The value of `error.errors[0].reason`, or an empty string if the body had none. */
-  readonly code: string
+export interface GcsErrorResponse extends ErrorResponse {
   readonly message: string
   /** The bucket's name at Google. */
   readonly bucket: string
-  /**
-   * The local clock minus the store's clock, from the response's Date header. Undefined if there was no such header.
-   */
-  readonly clockSkewMs: number | undefined
 }
 
 export const classifyGcsError = (refusal: GcsErrorResponse): StoreFailure => {
-  const { status } = refusal
-  const unsure = status >= 500 || status === 408
-  return {
-    reason: reasonOf(refusal),
-    outcome: unsure ? "indefinite" : "definite",
-    text: responseText(refusal),
-    fix: fixOf(refusal)
-  }
+  const outcome = refusal.status >= 500 || refusal.status === 408 ? "indefinite" : "definite"
+  return { reason: reasonOf(refusal), outcome, text: responseText(refusal), fix: fixOf(refusal) }
 }
 
 /** The error code takes precedence over the HTTP status. */
@@ -73,31 +59,18 @@ const PERMISSION: Readonly<Record<ObjectOperation, string>> = {
 const fixOf = (refusal: GcsErrorResponse): string | undefined => {
   const { operation, status, code, bucket } = refusal
   if (code in FIX_BY_CODE) return FIX_BY_CODE[code]
-  switch (status) {
-    case 401:
-      return (
-        clockFix(refusal.clockSkewMs) ??
-        "the credentials are missing, wrong or expired: renew them (Application Default Credentials)"
-      )
-    case 403:
-      return (
-        clockFix(refusal.clockSkewMs) ??
-        `grant ${PERMISSION[operation]} on bucket ${bucket} (roles/storage.objectUser grants everything that is needed)`
-      )
-    case 404:
-      return operation === "get" || operation === "head"
-        ? undefined
-        : `create the bucket ${bucket}, or correct its name in the topology`
-    case 407:
-      return PROXY_FIX
-    case 429:
-    case 503:
-      return THROTTLED
-    default:
-      return undefined
+  if (status === 401) return clockFix(refusal.clockSkewMs) ?? RENEW_CREDENTIALS
+  if (status === 403) {
+    const grant = `grant ${PERMISSION[operation]} on bucket ${bucket} (roles/storage.objectUser grants everything that is needed)`
+    return clockFix(refusal.clockSkewMs) ?? grant
   }
+  if (status === 404 && operation !== "get" && operation !== "head")
+    return `create the bucket ${bucket}, or correct its name in the topology`
+  if (status === 407) return PROXY_FIX
+  return status === 429 || status === 503 ? THROTTLED : undefined
 }
 
+const RENEW_CREDENTIALS = "the credentials are missing, wrong or expired: renew them (Application Default Credentials)"
 const THROTTLED = "the store is throttling requests; they will be retried later"
 
 const FIX_BY_CODE: Readonly<Record<string, string>> = {

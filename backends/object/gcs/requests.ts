@@ -15,6 +15,7 @@
 import { isObject, parseJson } from "#core/model/json.ts"
 import type { ObjectHead } from "#core/ports/object-store.ts"
 import type { PutMode } from "#backends/object/request-check.ts"
+import type { ListPage, PageQuery } from "#backends/object/http/store.ts"
 
 export const uploadPath = (bucket: string, mode: PutMode, encryptionKey?: string): string =>
   `/upload/storage/v1/b/${encodeURIComponent(bucket)}/o?uploadType=multipart` +
@@ -48,16 +49,7 @@ export const paidPath = (path: string, project: string | undefined): string =>
 export const objectPath = (bucket: string, name: string): string =>
   `/storage/v1/b/${encodeURIComponent(bucket)}/o/${encodeURIComponent(name)}`
 
-export const listPath = (
-  bucket: string,
-  page: {
-    readonly prefix: string
-    /** The name at which the list starts, inclusive. */
-    readonly from: string | undefined
-    readonly limit: number
-    readonly token: string | undefined
-  }
-): string => {
+export const listPath = (bucket: string, page: PageQuery): string => {
   const query = new URLSearchParams({
     prefix: page.prefix,
     maxResults: String(page.limit),
@@ -73,12 +65,8 @@ export const listPath = (
  * bucket still retains, either soft-deleted or as old versions.
  */
 export const deletedPath = (bucket: string, prefix: string, as: "softDeleted" | "versions"): string => {
-  const query = new URLSearchParams({
-    prefix,
-    maxResults: "1",
-    [as]: "true",
-    fields: "items(softDeleteTime,hardDeleteTime)"
-  })
+  const fields = "items(softDeleteTime,hardDeleteTime)"
+  const query = new URLSearchParams({ prefix, maxResults: "1", [as]: "true", fields })
   return `/storage/v1/b/${encodeURIComponent(bucket)}/o?${query.toString()}`
 }
 
@@ -107,11 +95,6 @@ export const crcOfHashes = (text: string | undefined): number | undefined => {
 /** Parses the name and size from an object's metadata. Returns undefined if the response is malformed. */
 export const parseObject = (body: Buffer): { readonly name: string; readonly objectBytes: number } | undefined =>
   objectOf(parseJson(body.toString("utf8")))
-
-export interface ListPage {
-  readonly heads: ReadonlyArray<ObjectHead>
-  readonly token: string | undefined
-}
 
 /**
  * Parses a page of a list, and removes the bucket's prefix from the names. Returns undefined if the response is

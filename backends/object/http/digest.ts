@@ -25,12 +25,9 @@ export const computeDigest = (algorithm: DigestAlgorithm, chunks: ObjectBody, ca
   // An SDK continues to prepare a request that was aborted, although the caller may have released the chunks.
   if (call.signal.aborted) return Promise.reject(new Error("the call was cancelled before its checksum was computed"))
   if (algorithm === "crc32c" && chunks.crc32c !== undefined) return Promise.resolve(crcText(chunks.crc32c))
-  let digest = running[algorithm].get(chunks)
-  if (digest === undefined) {
-    digest = hash({ algorithm, chunks }, call).finally(() => running[algorithm].delete(chunks))
-    running[algorithm].set(chunks, digest)
-  }
-  return digest
+  return running[algorithm].getOrInsertComputed(chunks, () =>
+    hash({ algorithm, chunks }, call).finally(() => running[algorithm].delete(chunks))
+  )
 }
 
 const hash = async (input: DigestInput, call: BucketCall): Promise<string> => {
@@ -42,11 +39,8 @@ const hash = async (input: DigestInput, call: BucketCall): Promise<string> => {
   }
 }
 
-const hashOnThread = (
-  input: DigestInput,
-  { threads, priority = "foreground" }: BucketCall
-): Promise<string | undefined> =>
-  new Promise((resolve) => {
+const hashOnThread = (input: DigestInput, { threads, priority = "foreground" }: BucketCall) =>
+  new Promise<string | undefined>((resolve) => {
     const thread = isWorthAThread(input.chunks) ? threads?.pick(JOB_SERVICE, priority) : undefined
     if (thread === undefined) return resolve(undefined)
     const body: JobRequest = { name: digestJob.name, input }

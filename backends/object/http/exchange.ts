@@ -18,6 +18,7 @@ import { objectStoreLimits } from "#backends/object/limits.ts"
 import { ChunkCursor } from "#backends/chunk-cursor.ts"
 import { BodyDiversion } from "./body-diversion.ts"
 import type { SocketPool } from "./socket-pool.ts"
+import { errnoOf } from "#backends/errno.ts"
 
 export interface ExchangeRequest {
   readonly method: string
@@ -199,13 +200,13 @@ export class Exchange implements RunningExchange {
   }
 
   #failTruncated(bytes: number, error: Error): void {
-    this.#fail("truncated", `the response ended after ${bytes} bytes: ${error.message}`, codeOf(error))
+    this.#fail("truncated", `the response ended after ${bytes} bytes: ${error.message}`, errnoOf(error))
   }
 
   #failWith(error: unknown): void {
     // If none of the host's addresses accepts the connection, Node reports an aggregate error without a message.
     const first: unknown = error instanceof AggregateError ? error.errors[0] : error
-    this.#fail("socket", first instanceof Error ? first.message : String(first), codeOf(first))
+    this.#fail("socket", first instanceof Error ? first.message : String(first), errnoOf(first))
   }
 
   #fail(kind: HttpFaultKind, detail: string, code = ""): void {
@@ -225,6 +226,3 @@ const contentLengthOf = (headers: http.IncomingHttpHeaders): number | undefined 
   const text = headers["content-length"]
   return text !== undefined && /^\d{1,15}$/.test(text) ? Number(text) : undefined
 }
-
-const codeOf = (error: unknown): string =>
-  error instanceof Error && "code" in error && typeof error.code === "string" ? error.code : ""

@@ -12,6 +12,7 @@ import { objectStoreLimits } from "#backends/object/limits.ts"
 import type { ObjectStoreReason } from "#core/ports/object-store.ts"
 import { PROXY_FIX, withFix } from "#backends/object/failure-text.ts"
 import type { ExchangeFailure, HttpFaultKind } from "./exchange.ts"
+import type { ObjectOperation } from "#backends/object/request-check.ts"
 
 export class HttpFault extends Error {
   override readonly name = "HttpFault"
@@ -77,36 +78,34 @@ const REASON_BY_KIND: Partial<Record<HttpFaultKind, ObjectStoreReason>> = {
 }
 
 const fixOf = ({ kind, code }: HttpFault): string | undefined => {
-  switch (kind) {
-    case "connect-timeout":
-      return UNREACHABLE
-    case "socket":
-      return fixOfSocketError(code)
-    case "too-long":
-      return "request a range"
-    case "crowded":
-      return "the store cannot keep up with the requests: check its latency, or use a different store"
-    case "abandoned":
-    case "closed":
-    case "thread-lost":
-    case "timeout":
-    case "truncated":
-      return undefined
-  }
+  if (kind === "socket") return fixOfSocketError(code)
+  if (kind === "connect-timeout") return UNREACHABLE
+  if (kind === "too-long") return "request a range"
+  if (kind === "crowded")
+    return "the store cannot keep up with the requests: check its latency, or use a different store"
+  return undefined
+}
+
+/** What the Google and Azure adapters know about every response that is not a success. */
+export interface ErrorResponse {
+  readonly operation: ObjectOperation
+  /** The HTTP status, or 0 if the response could not be read. */
+  readonly status: number
+  /** The store's error code, or an empty string if the response had none. */
+  readonly code: string
+  /** See `clockSkewOf`. */
+  readonly clockSkewMs: number | undefined
 }
 
 /**
  * The reason for each HTTP status, for responses without a more specific error code. The Google and Azure adapters both
- * use this table.
+ * use this table. Every other status, such as 408, 409 and 429, is `Unavailable`.
  */
 export const REASON_BY_STATUS: Readonly<Record<number, ObjectStoreReason>> = {
   401: "AccessDenied",
   403: "AccessDenied",
   407: "AccessDenied",
-  408: "Unavailable",
-  409: "Unavailable",
-  416: "RangeNotSatisfiable",
-  429: "Unavailable"
+  416: "RangeNotSatisfiable"
 }
 
 /**

@@ -12,16 +12,11 @@ import {
   type ObjectHead,
   type ObjectStore,
   ObjectStoreError,
-  PROBE_KEY
+  PROBE_KEY,
+  definiteError
 } from "#core/ports/object-store.ts"
 import { failureText } from "#backends/object/failure-text.ts"
-import {
-  checkingRequests,
-  findKeyProblem,
-  type ListRequest,
-  type ObjectOperation,
-  type PutMode
-} from "#backends/object/request-check.ts"
+import { checkingRequests, findKeyProblem, type ObjectOperation, type PutMode } from "#backends/object/request-check.ts"
 import { limits } from "#core/model/limits.ts"
 import { objectStoreLimits } from "#backends/object/limits.ts"
 import { portLimits } from "#core/ports/limits.ts"
@@ -29,6 +24,19 @@ import { copyChunks } from "#core/model/memory/copy-bytes.ts"
 import { resolveRange } from "#backends/object/bytes.ts"
 import { type BucketCall, runCall } from "./call.ts"
 import { CloudFault, cloudFault } from "./fault.ts"
+
+export interface PageQuery {
+  readonly prefix: string
+  /** The key at which the list starts, inclusive. */
+  readonly from: string | undefined
+  readonly limit: number
+  readonly token: string | undefined
+}
+
+export interface ListPage {
+  readonly heads: ReadonlyArray<ObjectHead>
+  readonly token: string | undefined
+}
 
 /** The methods of a cloud bucket are called only with valid requests. They reject with CloudFault. */
 export interface CloudBucket {
@@ -44,8 +52,9 @@ export interface CloudBucket {
     call: BucketCall
   ) => Promise<ObjectBytes>
   readonly head: (key: string, call: BucketCall) => Promise<ObjectHead>
-  readonly list: (request: ListRequest, call: BucketCall) => Promise<ReadonlyArray<ObjectHead>>
-  readonly deleteMany: (keys: ReadonlyArray<string>, call: BucketCall) => Promise<void>
+  readonly listPage: (query: PageQuery, call: BucketCall) => Promise<ListPage>
+  /** It may reject with `NotFound`. */
+  readonly delete: (key: string, call: BucketCall) => Promise<unknown>
   readonly keptOfDeleted: (prefix: string, call: BucketCall) => Promise<KeptOfDeleted | undefined>
   /** Closes the connections and aborts the calls on them. */
   readonly close: () => void
@@ -67,6 +76,10 @@ export const openCloudStore = (
   return Effect.map(Effect.acquireRelease(listed, close, { interruptible: true }), makeStore)
 }
 
+/** The failure to open a bucket whose location or credentials are malformed. */
+export const refuseToOpen = (bucket: string, problem: string): Effect.Effect<never, ObjectStoreError> =>
+  Effect.fail(definiteError("InvalidRequest", { operation: "list", bucket, key: "" }, problem))
+
 const makeStore = (cloud: CloudBucket): ObjectStore => {
   /** A rejection with anything other than a `CloudFault` is a defect. */
   const run = <A>(
@@ -78,17 +91,20 @@ const makeStore = (cloud: CloudBucket): ObjectStore => {
     runCall(buffers, work, (failed) =>
       failed instanceof CloudFault ? Effect.fail(toError(cloud, operation, key, failed)) : Effect.die(failed)
     )
-  const put = (key: string, chunks: ObjectBody, mode: PutMode) =>
-    run("put", key, (call) => cloud.put(key, chunks, mode, call), chunks)
   return checkingRequests({
     bucket: cloud.bucket,
     interruptFrees: true,
-    put: (key, chunks) => put(key, chunks, "if-absent"),
-    replace: (key, chunks) => put(key, chunks, "replacing"),
+    write: (key, chunks, mode) => run("put", key, (call) => cloud.put(key, chunks, mode, call), chunks),
     get: (key, range, into) => run("get", key, (call) => cloud.get(key, range, into, call), into && [into]),
     head: (key) => run("head", key, (call) => cloud.head(key, call)),
-    list: (request) => run("list", request.prefix, (call) => cloud.list(request, call)),
-    deleteMany: (keys) => run("delete", keys[0] ?? "", (call) => cloud.deleteMany(keys, call)),
+    list: (request) => {
+      const { prefix, after } = request
+      const from = after === undefined ? undefined : successorOf(after)
+      return run("list", prefix, (call) =>
+        listPages(request, (token, limit) => cloud.listPage({ prefix, from, limit, token }, call))
+      )
+    },
+    deleteMany: (keys) => run("delete", keys[0] ?? "", (call) => deleteEach(keys, (key) => cloud.delete(key, call))),
     keptOfDeleted: (prefix) => run("list", prefix, (call) => cloud.keptOfDeleted(prefix, call))
   })
 }
@@ -97,31 +113,18 @@ const makeStore = (cloud: CloudBucket): ObjectStore => {
  * The `cause` of an error is always Meridian's own text and never an SDK error, because SDK errors contain requests
  * with signatures and tokens.
  */
-const toError = (
-  { bucket, place }: CloudBucket,
-  operation: ObjectOperation,
-  key: string,
-  { failure, key: failedKey }: CloudFault
-): ObjectStoreError => {
-  const changes = operation === "put" || operation === "delete"
-  return new ObjectStoreError({
-    reason: failure.reason,
-    outcome: changes ? failure.outcome : "definite",
-    operation,
-    bucket,
-    key: failedKey ?? key,
-    cause: new Error(failureText({ during: operation, place, what: failure.text, fix: failure.fix }))
-  })
+const toError = ({ bucket, place }: CloudBucket, operation: ObjectOperation, key: string, fault: CloudFault) => {
+  const { reason, text, fix } = fault.failure
+  const outcome = operation === "put" || operation === "delete" ? fault.failure.outcome : "definite"
+  const cause = new Error(failureText({ during: operation, place, what: text, fix }))
+  return new ObjectStoreError({ reason, outcome, operation, bucket, key: fault.key ?? key, cause })
 }
 
 /**
  * Deletes all keys, with limited concurrency. After the first failure, no new deletes start, and that failure is thrown
  * when the running deletes have ended. Its outcome is `definite` only if it is certain that no key was deleted.
  */
-export const deleteEach = async (
-  keys: ReadonlyArray<string>,
-  deleteOne: (key: string) => Promise<void>
-): Promise<void> => {
+const deleteEach = async (keys: ReadonlyArray<string>, deleteOne: (key: string) => Promise<unknown>): Promise<void> => {
   let next = 0
   let changing = false
   let failure: unknown
@@ -155,7 +158,7 @@ export const findPrefixProblem = (prefix: string): string | undefined => {
  * "-" is the smallest character that keys can contain (request-check.ts), so no key lies between `name` and the result.
  * A zero byte would also work, but XML does not allow it.
  */
-export const successorOf = (name: string): string => `${name}-`
+const successorOf = (name: string): string => `${name}-`
 
 /**
  * Reads pages of a list until it has enough keys. A page may be short, or even empty, although more keys follow. Names
@@ -165,10 +168,7 @@ export const successorOf = (name: string): string => `${name}-`
  */
 export const listPages = async (
   request: { readonly after?: string; readonly limit: number },
-  read: (
-    token: string | undefined,
-    pageMax: number
-  ) => Promise<{ readonly heads: ReadonlyArray<ObjectHead>; readonly token: string | undefined }>
+  read: (token: string | undefined, pageMax: number) => Promise<ListPage>
 ): Promise<ReadonlyArray<ObjectHead>> => {
   const { after, limit } = request
   const heads: Array<ObjectHead> = []
@@ -204,9 +204,7 @@ const outOfOrder = (last: string, key: string): CloudFault =>
 const PAST_END = "the range starts at or after the end"
 
 /** Parses `Content-Range: bytes 5-9/10`. Returns undefined if the header is missing or malformed. */
-const parseContentRange = (
-  text: string | undefined
-): { readonly offset: number; readonly end: number; readonly objectBytes: number } | undefined => {
+const parseContentRange = (text: string | undefined) => {
   const [, offset, last, total] = /^bytes (\d{1,15})-(\d{1,15})\/(\d{1,15})$/.exec(text ?? "") ?? []
   if (offset === undefined || last === undefined || total === undefined) return undefined
   const range = { offset: Number(offset), end: Number(last) + 1, objectBytes: Number(total) }

@@ -12,16 +12,18 @@
  * - Requests are sent over our own connections (request-handler.ts).
  */
 import { CreateSessionCommand, S3Client, type S3ClientConfig } from "@aws-sdk/client-s3"
-import { fromIni, fromNodeProviderChain, fromTemporaryCredentials } from "@aws-sdk/credential-providers"
+import { fromIni, fromNodeProviderChain } from "@aws-sdk/credential-providers"
 import { computeDigest } from "#backends/object/http/digest.ts"
 import type { HttpFaultKind } from "#backends/object/http/exchange.ts"
 import { HttpFault } from "#backends/object/http/fault.ts"
 import { objectStoreLimits } from "#backends/object/limits.ts"
-import { type AwsCredentialSource, type AwsKeys, withCredentialsTimeout } from "./credentials.ts"
+import { type AwsCredentialSource, type AwsKeys, withCredentialsTimeout, assumeRole } from "./credentials.ts"
 import { ExpressSession, type SessionCredentials, SessionFailed } from "./express-session.ts"
 import { type S3Failure } from "./error.ts"
 import { RequestHandler, Upload } from "./request-handler.ts"
 import { PLAIN_ACCESS, type StoreAccess } from "#backends/object/store-access.ts"
+import { definedFields } from "#core/model/json.ts"
+import { type HttpRequest } from "@smithy/core/protocols"
 
 interface S3ClientOptions {
   /** The bucket's name in the store. */
@@ -47,13 +49,11 @@ export const connect = (options: S3ClientOptions): S3Connection => {
   const { region, endpoint, pathStyle, dualStack = false, isExpress, access = PLAIN_ACCESS } = options
   const makeCredentials = () => options.credentials ?? makeCredentialSource(access.credentials)
   const credentials = makeCredentials()
-  const { profile } = access.credentials
   const session: ExpressSession | undefined = isExpress
     ? new ExpressSession(() => createSession(client, options.bucket))
     : undefined
   const client: S3Client = new S3Client({
-    ...(region === undefined ? {} : { region }),
-    ...(endpoint === undefined ? {} : { endpoint }),
+    ...definedFields({ region, endpoint, profile: access.credentials["profile"] }),
     ...(credentials === undefined
       ? {
           credentialDefaultProvider: (init: Parameters<typeof fromNodeProviderChain>[0]) =>
@@ -65,7 +65,6 @@ export const connect = (options: S3ClientOptions): S3Connection => {
               ? withCredentialsTimeout(() => makeCredentials() as AwsCredentialSource)
               : credentials
         }),
-    ...(profile === undefined ? {} : { profile }),
     ...(dualStack ? { useDualstackEndpoint: true } : {}),
     forcePathStyle: pathStyle,
     maxAttempts: 1,
@@ -89,15 +88,7 @@ export const connect = (options: S3ClientOptions): S3Connection => {
 const makeCredentialSource = (given: StoreAccess["credentials"]): S3ClientConfig["credentials"] => {
   const { profile, role, externalId } = given
   const own = keysIn(given) ?? (profile === undefined ? undefined : fromIni({ profile }))
-  if (role === undefined) return own
-  return fromTemporaryCredentials({
-    ...(own === undefined ? {} : { masterCredentials: own }),
-    params: {
-      RoleArn: role,
-      RoleSessionName: "meridian",
-      ...(externalId === undefined ? {} : { ExternalId: externalId })
-    }
-  })
+  return role === undefined ? own : assumeRole(role, externalId, own)
 }
 
 const keysIn = ({ accessKeyId, secretAccessKey, sessionToken }: StoreAccess["credentials"]): AwsKeys | undefined =>
@@ -122,11 +113,7 @@ const removeUnusedMiddleware = ({ middlewareStack }: S3Client): void => {
 const addHeaders = (client: S3Client, requesterPays: boolean): void => {
   client.middlewareStack.add(
     (next, context) => async (args) => {
-      const request = args.request as {
-        readonly protocol: string
-        readonly headers: Record<string, string>
-        readonly body: unknown
-      }
+      const request = args.request as HttpRequest
       if (context.commandName === "GetObjectCommand") request.headers["x-amz-checksum-mode"] = "ENABLED"
       if (requesterPays) request.headers["x-amz-request-payer"] = "requester"
       if (request.body instanceof Upload) {
@@ -155,10 +142,13 @@ const createSession = async (client: S3Client, bucket: string): Promise<SessionC
 export class S3Fault extends Error {
   override readonly name = "S3Fault"
   readonly code: string
+  /** The key that failed, if a bulk delete failed only for some keys. */
+  readonly key: string | undefined
 
-  constructor(code: string, message: string) {
+  constructor(code: string, message: string, key?: string) {
     super(message)
     this.code = code
+    this.key = key
   }
 }
 

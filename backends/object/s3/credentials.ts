@@ -5,13 +5,25 @@
  * for that one request. A request that hangs would make the bucket unusable until the agent restarts. These requests
  * cannot be cancelled, so `objectStoreLimits.awsCredentialsHungMax` limits how many of them may hang at once.
  */
-import type { fromNodeProviderChain } from "@aws-sdk/credential-providers"
+import { type fromNodeProviderChain, fromTemporaryCredentials } from "@aws-sdk/credential-providers"
 import { limits } from "#core/model/limits.ts"
 import { objectStoreLimits } from "#backends/object/limits.ts"
+import { definedFields } from "#core/model/json.ts"
 
 /** The SDK's type for all credential providers. */
 export type AwsCredentialSource = ReturnType<typeof fromNodeProviderChain>
 export type AwsKeys = Awaited<ReturnType<AwsCredentialSource>>
+
+/** Without `own`, the role is assumed with the credentials from the SDK's default chain. */
+export const assumeRole = (
+  role: string,
+  externalId?: string,
+  own?: AwsKeys | AwsCredentialSource
+): AwsCredentialSource =>
+  fromTemporaryCredentials({
+    ...definedFields({ masterCredentials: own }),
+    params: { RoleArn: role, RoleSessionName: "meridian", ...definedFields({ ExternalId: externalId }) }
+  })
 
 /** `make` must create a source that shares no state with earlier ones. */
 export const withCredentialsTimeout = (make: () => AwsCredentialSource): AwsCredentialSource => {
@@ -39,11 +51,7 @@ export const withCredentialsTimeout = (make: () => AwsCredentialSource): AwsCred
   return (options) => {
     if (pending !== undefined) return pending
     if (hung >= objectStoreLimits.awsCredentialsHungMax) return Promise.reject(timeoutError())
-    const forget = (): void => {
-      pending = undefined
-    }
-    pending = request(options)
-    pending.then(forget, forget)
+    pending = request(options).finally(() => (pending = undefined))
     return pending
   }
 }

@@ -92,10 +92,9 @@ const outcomeOf = ({ status, code }: S3Failure): "definite" | "indefinite" => {
 
 const rowOfClass = (status: number): Row => {
   if (status >= 500) return SERVER_ERROR
-  // This is not InvalidRequest: keys are validated before a request is sent, so the problem is on the store's side.
-  if (status >= 400) return NOT_HTTP
-  if (status >= 300) return WRONG_REGION
-  // The status reported success, but the response could not be parsed.
+  if (status >= 300 && status < 400) return WRONG_REGION
+  // A 4xx is not InvalidRequest: keys are validated before a request is sent, so the problem is on the store's side. A
+  // status that reported success means that the response could not be parsed.
   return NOT_HTTP
 }
 
@@ -109,12 +108,9 @@ const wrongRegionFix = (place: S3Place, { region }: S3Failure): string =>
     : `the bucket is in ${region}: set region=${region} in its URL (now ${place.region ?? "none"})`
 
 const deniedFix = (place: S3Place, failure: S3Failure): string => {
-  if (place.isExpress) {
-    return failure.phase === "session"
-      ? `allow s3express:CreateSession on ${s3Permission(place).resource}`
-      : `allow s3express:CreateSession with SessionMode ReadWrite on ${s3Permission(place).resource}`
-  }
   const { action, resource } = s3Permission(place)
+  if (place.isExpress)
+    return `allow ${action}${failure.phase === "session" ? "" : " with SessionMode ReadWrite"} on ${resource}`
   const missing =
     place.operation === "get" || place.operation === "head"
       ? `, and s3:ListBucket on ${s3Permission({ ...place, operation: "list" }).resource} (without it, a missing key also causes this error)`
@@ -174,6 +170,8 @@ const NESTED: Row = {
   fix: "the store keeps keys as files: no key can be a directory of another"
 }
 
+const forCodes = (row: Row, ...codes: ReadonlyArray<string>) => Object.fromEntries(codes.map((code) => [code, row]))
+
 const ROWS: Readonly<Record<string, Row>> = {
   NoSuchKey: { reason: "NotFound" },
   PreconditionFailed: { reason: "AlreadyExists" },
@@ -182,10 +180,7 @@ const ROWS: Readonly<Record<string, Row>> = {
   OperationAborted: BROKEN,
   NoSuchBucket: MISSING,
   NoSuchTenant: MISSING,
-  AccessDenied: DENIED,
-  AllAccessDisabled: DENIED,
-  AccountProblem: DENIED,
-  NotSignedUp: DENIED,
+  ...forCodes(DENIED, "AccessDenied", "AllAccessDisabled", "AccountProblem", "NotSignedUp"),
   InvalidAccessKeyId: {
     reason: "AccessDenied",
     fix: (place) =>
@@ -195,30 +190,18 @@ const ROWS: Readonly<Record<string, Row>> = {
     reason: "AccessDenied",
     fix: "the secret key does not match the access key: correct AWS_SECRET_ACCESS_KEY; a proxy must pass the Host header and the path unchanged"
   },
-  ExpiredToken: EXPIRED,
-  ExpiredTokenException: EXPIRED,
-  TokenRefreshRequired: EXPIRED,
+  ...forCodes(EXPIRED, "ExpiredToken", "ExpiredTokenException", "TokenRefreshRequired"),
   InvalidToken: { reason: "AccessDenied", fix: "the session token is not valid: renew AWS_SESSION_TOKEN with its key" },
   RequestTimeTooSkewed: CLOCK_SKEW,
   RequestExpired: CLOCK_SKEW,
-  PermanentRedirect: WRONG_REGION,
-  TemporaryRedirect: WRONG_REGION,
-  Redirect: WRONG_REGION,
-  AuthorizationHeaderMalformed: WRONG_REGION,
-  IllegalLocationConstraintException: WRONG_REGION,
-  SlowDown: SLOW_DOWN,
-  ServiceUnavailable: SLOW_DOWN,
-  Throttling: SLOW_DOWN,
-  ThrottlingException: SLOW_DOWN,
-  RequestLimitExceeded: SLOW_DOWN,
-  TooManyRequests: SLOW_DOWN,
+  ...forCodes(WRONG_REGION, "PermanentRedirect", "TemporaryRedirect", "Redirect"),
+  ...forCodes(WRONG_REGION, "AuthorizationHeaderMalformed", "IllegalLocationConstraintException"),
+  ...forCodes(SLOW_DOWN, "SlowDown", "ServiceUnavailable"),
+  ...forCodes(SLOW_DOWN, "Throttling", "ThrottlingException", "RequestLimitExceeded", "TooManyRequests"),
   XMinioServerNotInitialized: SERVER_ERROR,
   InternalError: SERVER_ERROR,
-  BadDigest: DAMAGED,
-  InvalidDigest: DAMAGED,
-  XAmzContentSHA256Mismatch: DAMAGED,
-  XAmzContentChecksumMismatch: DAMAGED,
-  IncompleteBody: DAMAGED,
+  ...forCodes(DAMAGED, "BadDigest", "InvalidDigest", "IncompleteBody"),
+  ...forCodes(DAMAGED, "XAmzContentSHA256Mismatch", "XAmzContentChecksumMismatch"),
   RequestTimeout: { reason: "Unavailable", fix: "the body was sent too slowly: check the network to the store" },
   InvalidObjectState: {
     reason: "Unavailable",
@@ -229,34 +212,20 @@ const ROWS: Readonly<Record<string, Row>> = {
     outcome: "definite",
     fix: "the store does not support conditional writes (If-None-Match), which Meridian needs: use a newer version or another store"
   },
-  QuotaExceeded: FULL,
-  XMinioStorageFull: FULL,
-  XMinioAdminBucketQuotaExceeded: FULL,
-  InsufficientStorage: FULL,
-  XMinioParentIsObject: NESTED,
-  XMinioObjectExistsAsDirectory: NESTED,
-  ObjectParentIsFile: NESTED,
-  ExistingObjectIsDirectory: NESTED,
-  EntityTooLarge: INVALID,
-  KeyTooLongError: INVALID,
-  InvalidBucketName: INVALID,
-  ENOTFOUND: NO_ADDRESS,
-  EAI_AGAIN: NO_ADDRESS,
-  EAI_FAIL: NO_ADDRESS,
-  ECONNREFUSED: NOT_LISTENING,
-  EHOSTUNREACH: NOT_LISTENING,
-  ENETUNREACH: NOT_LISTENING,
-  EHOSTDOWN: NOT_LISTENING,
-  EPROTO: UNTRUSTED,
-  CERT_HAS_EXPIRED: UNTRUSTED,
-  CERT_NOT_YET_VALID: UNTRUSTED,
-  CERT_REVOKED: UNTRUSTED,
-  CERT_UNTRUSTED: UNTRUSTED,
-  DEPTH_ZERO_SELF_SIGNED_CERT: UNTRUSTED,
-  SELF_SIGNED_CERT_IN_CHAIN: UNTRUSTED,
-  UNABLE_TO_GET_ISSUER_CERT: UNTRUSTED,
-  UNABLE_TO_GET_ISSUER_CERT_LOCALLY: UNTRUSTED,
-  UNABLE_TO_VERIFY_LEAF_SIGNATURE: UNTRUSTED,
+  ...forCodes(FULL, "QuotaExceeded", "XMinioStorageFull", "XMinioAdminBucketQuotaExceeded", "InsufficientStorage"),
+  ...forCodes(NESTED, "XMinioParentIsObject", "XMinioObjectExistsAsDirectory"),
+  ...forCodes(NESTED, "ObjectParentIsFile", "ExistingObjectIsDirectory"),
+  ...forCodes(INVALID, "EntityTooLarge", "KeyTooLongError", "InvalidBucketName"),
+  ...forCodes(NO_ADDRESS, "ENOTFOUND", "EAI_AGAIN", "EAI_FAIL"),
+  ...forCodes(NOT_LISTENING, "ECONNREFUSED", "EHOSTUNREACH", "ENETUNREACH", "EHOSTDOWN"),
+  ...forCodes(UNTRUSTED, "EPROTO", "CERT_HAS_EXPIRED", "CERT_NOT_YET_VALID", "CERT_REVOKED", "CERT_UNTRUSTED"),
+  ...forCodes(UNTRUSTED, "DEPTH_ZERO_SELF_SIGNED_CERT", "SELF_SIGNED_CERT_IN_CHAIN"),
+  ...forCodes(
+    UNTRUSTED,
+    "UNABLE_TO_GET_ISSUER_CERT",
+    "UNABLE_TO_GET_ISSUER_CERT_LOCALLY",
+    "UNABLE_TO_VERIFY_LEAF_SIGNATURE"
+  ),
   TimedOut: { reason: "TimedOut" },
   ConnectTimedOut: NOT_LISTENING,
   ERR_PROXY_TUNNEL: PROXIED,
@@ -321,10 +290,7 @@ const s3Permission = (place: S3Place): { readonly action: string; readonly resou
     accessPoint === undefined
       ? [`arn:${partition}:s3:::${bucket}`, ""]
       : [`arn:${partition}:s3:${region ?? "*"}:*:accesspoint/${accessPoint}*`, "object/"]
-  return {
-    action: ACTIONS[operation],
-    resource: operation === "list" ? resource : `${resource}/${objects}${prefix}*`
-  }
+  return { action: ACTIONS[operation], resource: operation === "list" ? resource : `${resource}/${objects}${prefix}*` }
 }
 
 const ACTIONS = {

@@ -34,15 +34,11 @@ export class ExpressSession {
   async credentials(): Promise<SessionCredentials> {
     const nowMs = performance.now()
     const held = this.#held
-    const ageMs = held === undefined ? Number.POSITIVE_INFINITY : nowMs - held.madeAtMs
+    const ageMs = nowMs - (held?.madeAtMs ?? -Infinity)
     if (held === undefined || ageMs >= objectStoreLimits.expressSessionMs) return await this.#renew()
-    if (
-      ageMs >= objectStoreLimits.expressSessionRenewMs &&
-      nowMs - this.#failedAtMs >= objectStoreLimits.expressSessionRetryMs
-    ) {
-      // A failed renewal is reported only after the old session has expired.
-      this.#renew().catch(() => {})
-    }
+    const isPaused = nowMs - this.#failedAtMs < objectStoreLimits.expressSessionRetryMs
+    // A failed renewal is reported only after the old session has expired.
+    if (ageMs >= objectStoreLimits.expressSessionRenewMs && !isPaused) this.#renew().catch(() => {})
     return held.credentials
   }
 
@@ -52,10 +48,7 @@ export class ExpressSession {
   }
 
   #renew(): Promise<SessionCredentials> {
-    this.#creating ??= this.#make().finally(() => {
-      this.#creating = undefined
-    })
-    return this.#creating
+    return (this.#creating ??= this.#make().finally(() => (this.#creating = undefined)))
   }
 
   async #make(): Promise<SessionCredentials> {

@@ -49,22 +49,13 @@ export const listOrdered = async (
     token = response.IsTruncated === true ? response.NextContinuationToken : undefined
     if (token === undefined || heads.length === limit) return heads
   }
-  throw tooManyKeys(request.prefix)
+  const text = `${objectStoreLimits.storeListPagesMax} pages did not have enough matching keys under "${request.prefix}"`
+  throw new S3Fault("TooManyKeys", `${text}: list with a longer prefix`)
 }
 
-export const headsOf = (
-  place: ListedBucket,
-  prefix: string,
-  contents: ReadonlyArray<Pick<_Object, "Key" | "Size">>
-): ReadonlyArray<ObjectHead> =>
+export const headsOf = (place: ListedBucket, prefix: string, contents: ReadonlyArray<_Object>): Array<ObjectHead> =>
   contents.flatMap(({ Key = "", Size = 0 }) => {
     if (!Key.startsWith(place.prefix)) return []
     const key = Key.slice(place.prefix.length)
     return key.startsWith(prefix) && findKeyProblem(key) === undefined ? [{ key, objectBytes: Size }] : []
   })
-
-const tooManyKeys = (prefix: string): S3Fault =>
-  new S3Fault(
-    "TooManyKeys",
-    `${objectStoreLimits.storeListPagesMax} pages did not have enough matching keys under "${prefix}": list with a longer prefix`
-  )

@@ -100,18 +100,14 @@ export class RequestHandler extends NodeHttpHandler {
 
   #connectionsTo({ protocol, hostname, port }: HttpRequest): HttpConnections {
     const origin = `${protocol}//${hostname}${port === undefined ? "" : `:${port}`}`
-    let connections = this.#connectionsByOrigin.get(origin)
-    if (connections === undefined) {
-      connections = new HttpConnections({
-        ...this.#options,
-        endpoint: new URL(origin),
-        // Calls to the bucket have their own, shorter timeouts (store.ts).
-        requestMs: limits.putStuckMs,
-        idleMs: objectStoreLimits.storeSocketIdleMs
-      })
-      this.#connectionsByOrigin.set(origin, connections)
-      if (this.#isDestroyed) connections.close()
-    }
+    return this.#connectionsByOrigin.getOrInsertComputed(origin, this.#connect)
+  }
+
+  readonly #connect = (origin: string): HttpConnections => {
+    // Calls to the bucket have their own, shorter timeouts (store.ts).
+    const times = { requestMs: limits.putStuckMs, idleMs: objectStoreLimits.storeSocketIdleMs }
+    const connections = new HttpConnections({ ...this.#options, ...times, endpoint: new URL(origin) })
+    if (this.#isDestroyed) connections.close()
     return connections
   }
 }

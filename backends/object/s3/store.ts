@@ -15,8 +15,7 @@ import {
   type PutObjectCommandInput,
   type S3ClientConfig,
   GetObjectCommand,
-  type GetObjectCommandOutput,
-  type S3Client
+  type GetObjectCommandOutput
 } from "@aws-sdk/client-s3"
 import { Effect, type Scope } from "effect"
 import { MiB } from "#core/model/byte-units.ts"
@@ -28,7 +27,8 @@ import {
   ObjectStoreError,
   PROBE_KEY,
   type ByteRange,
-  type ObjectBytes
+  type ObjectBytes,
+  type ObjectHead
 } from "#core/ports/object-store.ts"
 import { type S3ExpressLocation, type S3Location } from "#core/ports/store-location.ts"
 import { bytesOf, copyChunks } from "#core/model/memory/copy-bytes.ts"
@@ -42,7 +42,7 @@ import { listOrdered } from "./list.ts"
 import { Upload, type Download, type SendOptions } from "./request-handler.ts"
 import { PLAIN_ACCESS, type StoreAccess } from "#backends/object/store-access.ts"
 import { Budget } from "#core/model/budget.ts"
-import { rangeHeader, resolveRange } from "#backends/object/bytes.ts"
+import { rangeHeader, resolveRange, lengthOf } from "#backends/object/bytes.ts"
 
 interface S3Options {
   /** The bucket's name in the topology, for errors and metrics. */
@@ -125,28 +125,21 @@ const makeStore = (bucket: S3Bucket): ObjectStore => {
   const at = { client, bucket: location.bucket, prefix: location.prefix }
   const directories = location.kind === "s3-express" ? new DirectoryBucketLists(at) : undefined
   const listMs = directories === undefined ? objectStoreLimits.storeCallMs : objectStoreLimits.expressListMs
-  const read = (key: string, call: BucketCall) => ({ ...at, key: location.prefix + key, call })
-  const put = (key: string, chunks: ObjectBody, mode: PutMode) =>
-    runLimited(bucket, { operation: "put", key, bytes: bytesOf(chunks), buffers: chunks }, (call) =>
-      putObject(bucket, { key, chunks, mode }, call)
-    )
   return checkingRequests({
     bucket: bucket.name,
     interruptFrees: true,
-    put: (key, chunks) => put(key, chunks, "if-absent"),
-    replace: (key, chunks) => put(key, chunks, "replacing"),
+    write: (key, chunks, mode) =>
+      runLimited(bucket, { operation: "put", key, bytes: bytesOf(chunks), buffers: chunks }, (call) =>
+        putObject(bucket, { key, chunks, mode }, call)
+      ),
     get: (key, range, into) => {
       // The size of a whole object is not known in advance, but no object that is read whole is larger than a segment.
-      const bytes = range === undefined ? limits.segmentBytesMax : "last" in range ? range.last : range.length
+      const bytes = range === undefined ? limits.segmentBytesMax : lengthOf(range)
       return runLimited(bucket, { operation: "get", key, bytes, buffers: into && [into] }, (call) =>
-        getObject(read(key, call), range, into)
+        getObject(bucket, [key, range, into], call)
       )
     },
-    head: (key) =>
-      runLimited(bucket, { operation: "head", key, bytes: 0 }, async (call) => ({
-        key,
-        objectBytes: await getSize(read(key, call))
-      })),
+    head: (key) => runLimited(bucket, { operation: "head", key, bytes: 0 }, (call) => headObject(bucket, key, call)),
     list: (request) =>
       runLimited(bucket, { operation: "list", key: request.prefix, bytes: 0, baseTimeoutMs: listMs }, ({ signal }) =>
         directories === undefined ? listOrdered(at, request, signal) : directories.list(request, signal)
@@ -266,21 +259,8 @@ const deleteObjects = async (bucket: S3Bucket, keys: ReadonlyArray<string>, sign
   const failed = response.Errors?.find(({ Code }) => Code !== "NoSuchKey")
   if (failed !== undefined) {
     const { Code = "InternalError", Message = "", Key = "" } = failed
-    throw new KeyFailed(
-      Key.slice(location.prefix.length),
-      Code,
-      `${Message} (${response.Errors!.length} of ${keys.length} keys)`
-    )
-  }
-}
-
-/** The failure of one key in a bulk delete. */
-class KeyFailed extends S3Fault {
-  readonly key: string
-
-  constructor(key: string, code: string, message: string) {
-    super(code, message)
-    this.key = key
+    const message = `${Message} (${response.Errors!.length} of ${keys.length} keys)`
+    throw new S3Fault(Code, message, Key.slice(location.prefix.length))
   }
 }
 
@@ -293,31 +273,20 @@ const toError = (bucket: S3Bucket, call: CallSummary, error: unknown): ObjectSto
   const { location, region, session } = bucket
   const { prefix, endpoint, kind } = location
   const place = { operation, bucket: location.bucket, prefix, region, endpoint, isExpress: kind === "s3-express" }
-  const shared = { operation, bucket: bucket.name, key: error instanceof KeyFailed ? error.key : call.key }
+  const failedKey = error instanceof S3Fault ? error.key : undefined
+  const shared = { operation, bucket: bucket.name, key: failedKey ?? call.key }
   if (session !== undefined && isSessionOver(failure)) {
     session.drop()
     const message = s3Message(failure, place, "none: the next call creates a new session")
     return new ObjectStoreError({ ...shared, reason: "Unavailable", outcome: "definite", cause: new Error(message) })
   }
   const { reason, outcome, fix } = classifyS3Failure(failure, place)
-  return new ObjectStoreError({
-    ...shared,
-    reason,
-    // The call's other keys may have been deleted.
-    outcome: error instanceof KeyFailed ? "indefinite" : outcome,
-    cause: new Error(s3Message(failure, place, fix))
-  })
+  const cause = new Error(s3Message(failure, place, fix))
+  // If one key has failed, the call's other keys may have been deleted.
+  return new ObjectStoreError({ ...shared, reason, outcome: failedKey === undefined ? outcome : "indefinite", cause })
 }
 
 const isSessionOver = ({ phase, code }: S3Failure): boolean => phase === "request" && SESSION_ENDED.has(code)
-
-interface ReadObject {
-  readonly client: S3Client
-  readonly bucket: string
-  /** The full key, including the prefix. */
-  readonly key: string
-  readonly call: BucketCall
-}
 
 /**
  * Reads a whole object or a range.
@@ -326,13 +295,14 @@ interface ReadObject {
  * must match both. A whole object must also match the CRC-32C that the store keeps with it. A connection that closes in
  * the middle of a body is a network error, not corruption.
  */
-const getObject = async (read: ReadObject, range: ByteRange | undefined, into?: Buffer): Promise<ObjectBytes> => {
-  const { client, bucket, key, call } = read
+const getObject = async (
+  { client, location }: S3Bucket,
+  [key, range, into]: Parameters<ObjectStore["get"]>,
+  call: BucketCall
+): Promise<ObjectBytes> => {
   const options: SendOptions = { abortSignal: call.signal, download: { call, into } }
-  const response = await client.send(
-    new GetObjectCommand({ Bucket: bucket, Key: key, ...(range === undefined ? {} : { Range: rangeHeader(range) }) }),
-    options
-  )
+  const input = { Bucket: location.bucket, Key: location.prefix + key, ...(range && { Range: rangeHeader(range) }) }
+  const response = await client.send(new GetObjectCommand(input), options)
   const { bytes } = response.Body as unknown as Download
   const named = CONTENT_RANGE.exec(response.ContentRange ?? "")
   if (named === null || range === undefined) return await verifyWhole(response, bytes, range, call)
@@ -354,21 +324,16 @@ const getObject = async (read: ReadObject, range: ByteRange | undefined, into?: 
  * exists. A response to HEAD has no body, so a missing key, a missing bucket, a wrong region and a wrong secret would
  * all look the same. The GET has the same price as a HEAD and needs the same permission.
  */
-const getSize = async (read: ReadObject): Promise<number> => {
+const headObject = async (bucket: S3Bucket, key: string, call: BucketCall): Promise<ObjectHead> => {
   try {
-    return (await getObject(read, { offset: 0, length: 1 })).objectBytes
+    return { key, objectBytes: (await getObject(bucket, [key, { offset: 0, length: 1 }], call)).objectBytes }
   } catch (error) {
+    const { code, status } = failureOf(error)
     // Only an empty object has no first byte.
-    if (isEmpty(error)) return 0
+    if (code === "InvalidRange" || status === 416) return { key, objectBytes: 0 }
     throw error
   }
 }
-
-const isEmpty = (error: unknown): boolean =>
-  error instanceof Error &&
-  (error.name === "InvalidRange" ||
-    (error as { readonly $metadata?: { readonly httpStatusCode?: number } }).$metadata?.httpStatusCode === 416 ||
-    (error instanceof S3Fault && error.code === "InvalidRange"))
 
 const CONTENT_RANGE = /^bytes (\d+)-(\d+)\/(\d+)$/
 

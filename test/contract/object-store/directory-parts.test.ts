@@ -3,7 +3,6 @@
  * errno, turns. Method: the parts are given their system calls or errors.
  */
 import { assert, describe, it } from "@effect/vitest"
-import { Effect } from "effect"
 import { reasonOf } from "#backends/object/directory/error.ts"
 import { directoryCallsRunning, toObjectStoreError } from "#backends/object/directory/store.ts"
 import { writeAll, type WriteOnce } from "#backends/object/directory/put.ts"
@@ -18,79 +17,69 @@ const errno = (code: string): Error => Object.assign(new Error(code), { code })
 /** Takes as many bytes of each call as `bytesOf` says, and keeps them. */
 const partialWriter = (bytesOf: (offered: number) => number) => {
   const written: Array<Buffer> = []
-  const writeOnce: WriteOnce = async (_descriptor, chunks) => {
+  const writeOnce: WriteOnce = (_descriptor, chunks) => {
     const offered = Buffer.concat(chunks)
     const bytesWritten = bytesOf(offered.length)
     written.push(offered.subarray(0, bytesWritten))
-    return { bytesWritten }
+    return bytesWritten
   }
   return { writeOnce, bytes: () => Buffer.concat(written) }
 }
 
-const failureOf = (work: Promise<unknown>) =>
-  Effect.promise(() =>
-    work.then(
-      () => undefined,
-      (error: unknown) => error
-    )
-  )
-
 describe("writing all bytes", () => {
   for (let seed = 1; seed <= 20; seed++) {
-    it.effect(`goes on after partial writes, empty ones and EAGAIN (seed ${seed})`, () =>
-      Effect.gen(function* () {
-        const random = seededRandom(seed)
-        const chunks = Array.from({ length: 30 }, (_, index) => Buffer.alloc(Math.floor(random() * 50), index + 1))
-        const writer = partialWriter((offered) => {
-          if (random() < 0.1) throw errno("EAGAIN")
-          return random() < 0.1 ? 0 : Math.min(offered, Math.floor(random() * 120))
-        })
-        yield* Effect.promise(() => writeAll(3, chunks, writer.writeOnce))
-        assert.isTrue(Buffer.concat(chunks).equals(writer.bytes()))
+    it(`goes on after partial writes, empty ones and EAGAIN (seed ${seed})`, () => {
+      const random = seededRandom(seed)
+      const chunks = Array.from({ length: 30 }, (_, index) => Buffer.alloc(Math.floor(random() * 50), index + 1))
+      const writer = partialWriter((offered) => {
+        if (random() < 0.1) throw errno("EAGAIN")
+        return random() < 0.1 ? 0 : Math.min(offered, Math.floor(random() * 120))
       })
-    )
+      writeAll(3, chunks, writer.writeOnce)
+      assert.isTrue(Buffer.concat(chunks).equals(writer.bytes()))
+    })
   }
 
-  it("writes a large body in pieces of a fixed size, across the boundaries of its chunks", async () => {
+  it("writes a large body in pieces of a fixed size, across the boundaries of its chunks", () => {
     const { directoryWriteBytes } = objectStoreLimits
     const chunks = [10, 2 * directoryWriteBytes - 10, 7].map((size, index) => Buffer.alloc(size, index + 1))
     const sizes: Array<number> = []
     const writer = partialWriter((offered) => (sizes.push(offered), offered))
-    await writeAll(3, chunks, writer.writeOnce)
+    writeAll(3, chunks, writer.writeOnce)
     assert.deepStrictEqual(sizes, [directoryWriteBytes, directoryWriteBytes, 7])
     assert.isTrue(Buffer.concat(chunks).equals(writer.bytes()))
   })
 
-  it.effect("does not call at all for nothing", () =>
-    Effect.gen(function* () {
-      let calls = 0
-      const writeOnce: WriteOnce = async () => ({ bytesWritten: calls++ })
-      yield* Effect.promise(() => writeAll(3, [], writeOnce))
-      yield* Effect.promise(() => writeAll(3, [Buffer.alloc(0)], writeOnce))
-      assert.strictEqual(calls, 0)
-    })
-  )
+  it("does not call at all for nothing", () => {
+    let calls = 0
+    const writeOnce: WriteOnce = () => calls++
+    writeAll(3, [], writeOnce)
+    writeAll(3, [Buffer.alloc(0)], writeOnce)
+    assert.strictEqual(calls, 0)
+  })
 
-  it.effect("gives up when the file takes nothing again and again", () =>
-    Effect.gen(function* () {
-      let calls = 0
-      const writeOnce: WriteOnce = async () => {
-        calls++
-        return { bytesWritten: 0 }
-      }
-      assert.instanceOf(yield* failureOf(writeAll(3, [Buffer.alloc(1)], writeOnce)), Error)
-      assert.strictEqual(calls, objectStoreLimits.directoryIdleWritesMax)
-    })
-  )
+  it("gives up when the file takes nothing again and again", () => {
+    let calls = 0
+    const writeOnce: WriteOnce = () => {
+      calls++
+      return 0
+    }
+    assert.instanceOf(
+      thrownBy(() => writeAll(3, [Buffer.alloc(1)], writeOnce)),
+      Error
+    )
+    assert.strictEqual(calls, objectStoreLimits.directoryIdleWritesMax)
+  })
 
-  it.effect("does not believe in more bytes than it gave, or fewer than none", () =>
-    Effect.gen(function* () {
-      for (const bytesWritten of [5, -1]) {
-        const writeOnce: WriteOnce = async () => ({ bytesWritten })
-        assert.instanceOf(yield* failureOf(writeAll(3, [Buffer.alloc(4)], writeOnce)), Error)
-      }
-    })
-  )
+  it("does not believe in more bytes than it gave, or fewer than none", () => {
+    for (const bytesWritten of [5, -1]) {
+      const writeOnce: WriteOnce = () => bytesWritten
+      assert.instanceOf(
+        thrownBy(() => writeAll(3, [Buffer.alloc(4)], writeOnce)),
+        Error
+      )
+    }
+  })
 })
 
 describe("reading all bytes", () => {
