@@ -13,14 +13,12 @@ export interface TextResponse {
 export const makeAgent = (url: URL, options: https.AgentOptions = {}): https.Agent | undefined =>
   url.protocol === "http:" ? undefined : new TunnelAgent({ ...options, proxyEnv: https.globalAgent.options.proxyEnv })
 
-export const requestText = (
-  url: URL,
-  {
-    body,
-    bytesMax,
-    ...options
-  }: https.RequestOptions & { readonly body?: string | Uint8Array; readonly bytesMax: number }
-): Promise<TextResponse> =>
+interface TextRequest extends https.RequestOptions {
+  readonly body?: string | Uint8Array
+  readonly bytesMax: number
+}
+
+export const requestText = (url: URL, { body, bytesMax, ...options }: TextRequest): Promise<TextResponse> =>
   new Promise((resolve, reject) => {
     const pending = (url.protocol === "http:" ? http : https).request(url, options, (response) => {
       const chunks: Array<Buffer> = []

@@ -90,10 +90,9 @@ const fetchToken = async (client: OidcClient, request: () => Promise<TextRespons
   const requestedAtMs = performance.now()
   const { status, text } = await request()
   const { host } = new URL(client.tokenUrl)
-  const fields = parseFields(text)
-  const { access_token: value, expires_in: seconds } = fields
+  const { access_token: value, expires_in: seconds, error } = Object(parseJson(text)) as Record<string, unknown>
   if (status !== 200 || typeof value !== "string") {
-    const why = typeof fields["error"] === "string" ? fields["error"].slice(0, 200) : "no access_token"
+    const why = typeof error === "string" ? error.slice(0, 200) : "no access_token"
     throw new LoginSourceFailed({
       message: `the identity provider ${host} did not issue a token: HTTP ${status}, ${why}`
     })
@@ -101,9 +100,6 @@ const fetchToken = async (client: OidcClient, request: () => Promise<TextRespons
   const lifetimeMs = typeof seconds === "number" ? seconds * 1_000 : loginLimits.tokenLifetimeMs
   return { token: { value }, freshUntilMs: requestedAtMs + lifetimeMs * loginLimits.tokenRenewFraction }
 }
-
-const parseFields = (text: string): Readonly<Record<string, unknown>> =>
-  Object(parseJson(text)) as Record<string, unknown>
 
 const post = ({ tokenUrl, scope, audience, ca }: OidcClient, credentials: string): Promise<TextResponse> => {
   const url = new URL(tokenUrl)

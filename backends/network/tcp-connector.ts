@@ -7,28 +7,20 @@ import { networkLimits } from "./limits.ts"
 import { makeTransport } from "./socket-transport.ts"
 import { alertProblem, startTls, sessionOf } from "./tls.ts"
 
-const reasonOf = (code: string | undefined): ConnectError["reason"] => {
-  switch (code) {
-    case "ECONNREFUSED":
-      return "Refused"
-    case "ENOTFOUND":
-    case "EAI_AGAIN":
-      return "NameNotFound"
-    case "EHOSTUNREACH":
-    case "ENETUNREACH":
-      return "Unreachable"
-    case "ETIMEDOUT":
-      return "TimedOut"
-    default:
-      return "Other"
-  }
+const REASONS: Readonly<Record<string, ConnectError["reason"]>> = {
+  ECONNREFUSED: "Refused",
+  ENOTFOUND: "NameNotFound",
+  EAI_AGAIN: "NameNotFound",
+  EHOSTUNREACH: "Unreachable",
+  ENETUNREACH: "Unreachable",
+  ETIMEDOUT: "TimedOut"
 }
 
 const open = (host: string, port: number): Effect.Effect<net.Socket, ConnectError> =>
   Effect.callback<net.Socket, ConnectError>((resume) => {
     const socket = net.connect({ host, port, noDelay: true, keepAlive: true })
     const failed = (cause: NodeJS.ErrnoException) =>
-      resume(Effect.fail(new ConnectError({ reason: reasonOf(cause.code), host, port, cause })))
+      resume(Effect.fail(new ConnectError({ reason: REASONS[cause.code ?? ""] ?? "Other", host, port, cause })))
     socket.once("error", failed)
     socket.once("connect", () => {
       socket.off("error", failed)
@@ -40,12 +32,7 @@ const open = (host: string, port: number): Effect.Effect<net.Socket, ConnectErro
   })
 
 /** Runs the TLS handshake on a connected socket. */
-const secure = (
-  socket: net.Socket,
-  host: string,
-  port: number,
-  settings: TlsSettings
-): Effect.Effect<Transport, ConnectError> =>
+const secure = (socket: net.Socket, host: string, port: number, settings: TlsSettings) =>
   Effect.callback<Transport, ConnectError>((resume) => {
     startTls(socket, { host, settings }, (result) => {
       if (typeof result === "string") {
@@ -56,23 +43,15 @@ const secure = (
         why = alertProblem(cause)
         result.destroy()
       })
-      resume(
-        Effect.succeed({
-          ...makeTransport(result),
-          tls: sessionOf(result),
-          onClose: (listener) => void result.once("close", () => listener(why))
-        })
-      )
+      const onClose: Transport["onClose"] = (listener) => void result.once("close", () => listener(why))
+      resume(Effect.succeed({ ...makeTransport(result), tls: sessionOf(result), onClose }))
     })
   })
 
 const connect: Connector["Service"]["connect"] = Effect.fn("Connector.connect")(function* ({ host, port, tls }) {
   const timedOut = new ConnectError({ reason: "TimedOut", host, port, cause: "no response in time" })
   const withTimeout = <A>(step: Effect.Effect<A, ConnectError>): Effect.Effect<A, ConnectError> =>
-    Effect.timeoutOrElse(step, {
-      duration: networkLimits.clientConnectTimeoutMs,
-      orElse: () => Effect.fail(timedOut)
-    })
+    Effect.timeoutOrElse(step, { duration: networkLimits.clientConnectTimeoutMs, orElse: () => Effect.fail(timedOut) })
   const socket = yield* Effect.acquireRelease(
     withTimeout(open(host, port)),
     (socket) => Effect.sync(() => socket.destroy()),

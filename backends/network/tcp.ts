@@ -35,21 +35,19 @@ const listen: Network["Service"]["listen"] = Effect.fn("Network.listen")(functio
   const transports = new Set<AcceptedTransport>()
   const turns = new HandshakeTurns()
   const pool = options.tlsOnThreads === true ? yield* Threads : undefined
-  const server = net.createServer(
-    { pauseOnConnect: true, highWaterMark: networkLimits.pausedReadBytes },
-    (accepted) => {
-      // Node's own `maxConnections` cannot be used, because it does not count the sockets that have moved to threads.
-      if (transports.size >= options.connectionsMax) {
-        accepted.destroy()
-        return options.onRefused?.()
-      }
-      const transport = accept(accepted, { tls, turns, pool })
-      if (transport === undefined) return
-      transports.add(transport)
-      transport.onClose(() => transports.delete(transport))
-      options.onConnection(transport)
+  const socketOptions = { pauseOnConnect: true, highWaterMark: networkLimits.pausedReadBytes }
+  const server = net.createServer(socketOptions, (accepted) => {
+    // Node's own `maxConnections` cannot be used, because it does not count the sockets that have moved to threads.
+    if (transports.size >= options.connectionsMax) {
+      accepted.destroy()
+      return options.onRefused?.()
     }
-  )
+    const transport = accept(accepted, { tls, turns, pool })
+    if (transport === undefined) return
+    transports.add(transport)
+    transport.onClose(() => transports.delete(transport))
+    options.onConnection(transport)
+  })
   const close = Effect.sync(() => {
     server.close()
     for (const transport of transports) transport.destroy()

@@ -13,6 +13,7 @@ import { certificateNames } from "#core/security/rules/certificate-names.ts"
 import { distinguishedName, subjectOf } from "#core/security/rules/distinguished-name.ts"
 import { makeAcceptedTransport } from "./accepted-transport.ts"
 import { networkLimits } from "./limits.ts"
+import { memoized } from "#core/model/collections/memoized.ts"
 
 /**
  * Only ciphers with forward secrecy and authenticated encryption are allowed. AES-128 comes first, because it is the
@@ -32,29 +33,23 @@ const HANDSHAKE_RECORD = 0x16
 
 const NO_TLS = "the client is not using TLS: set its security.protocol to SSL or SASL_SSL to match this listener"
 
-const contexts = new WeakMap<TlsIdentity, tls.SecureContext>()
-
 /** Returns the cached context for the identity, or creates it. Throws if OpenSSL rejects the identity. */
-export const getSecureContext = (identity: TlsIdentity): tls.SecureContext => {
-  const context =
-    contexts.get(identity) ??
-    tls.createSecureContext({
-      ...identity,
-      // Without a configured `ca`, trust no CA. With Node's default list, any client with a certificate from a public
-      // CA would be accepted.
-      ca: identity.ca ?? [],
-      // As in Java, an intermediate CA can be trusted without its root.
-      allowPartialTrustChain: identity.ca !== undefined,
-      minVersion: "TLSv1.2",
-      ciphers: CIPHERS,
-      honorCipherOrder: true,
-      // Without this, OpenSSL refuses a pre-shared key on a listener that also requests certificates.
-      sessionIdContext: "meridian",
-      secureOptions: constants.SSL_OP_NO_TICKET | constants.SSL_OP_NO_RENEGOTIATION
-    })
-  contexts.set(identity, context)
-  return context
-}
+export const getSecureContext: (identity: TlsIdentity) => tls.SecureContext = memoized((identity) =>
+  tls.createSecureContext({
+    ...identity,
+    // Without a configured `ca`, trust no CA. With Node's default list, any client with a certificate from a public
+    // CA would be accepted.
+    ca: identity.ca ?? [],
+    // As in Java, an intermediate CA can be trusted without its root.
+    allowPartialTrustChain: identity.ca !== undefined,
+    minVersion: "TLSv1.2",
+    ciphers: CIPHERS,
+    honorCipherOrder: true,
+    // Without this, OpenSSL refuses a pre-shared key on a listener that also requests certificates.
+    sessionIdContext: "meridian",
+    secureOptions: constants.SSL_OP_NO_TICKET | constants.SSL_OP_NO_RENEGOTIATION
+  })
+)
 
 type Done = Parameters<Handshake>[0]
 

@@ -11,6 +11,7 @@ import { type TlsSettings } from "#core/ports/connector.ts"
 import { type TlsSession } from "#core/ports/network.ts"
 import { certificateNames } from "#core/security/rules/certificate-names.ts"
 import { type OrProblem } from "#core/model/problem.ts"
+import { definedFields } from "#core/model/json.ts"
 
 /**
  * Calls `done` once, with either the TLS socket or a message that describes the problem and its fix. After a problem,
@@ -30,9 +31,7 @@ export const startTls = (
       // SNI does not allow IP addresses (RFC 6066).
       ...(isIP(serverName) === 0 ? { servername: serverName } : {}),
       ...(ca === undefined ? {} : { ca, allowPartialTrustChain: true }),
-      ...(cert === undefined ? {} : { cert }),
-      ...(key === undefined ? {} : { key }),
-      ...(passphrase === undefined ? {} : { passphrase }),
+      ...definedFields({ cert, key, passphrase }),
       ...(sharedKey === undefined ? {} : sharedKeyOptions(sharedKey)),
       rejectUnauthorized: false,
       checkServerIdentity: (_, peer) => (verify === "full" ? tls.checkServerIdentity(serverName, peer) : undefined)
@@ -87,10 +86,7 @@ const codeOf = (cause: unknown): string => (cause as NodeJS.ErrnoException | und
 
 const handshakeProblem = (cause: unknown): string => {
   const code = codeOf(cause)
-  if (
-    /WRONG_VERSION|PACKET_LENGTH|UNEXPECTED_MESSAGE|UNKNOWN_PROTOCOL|HTTP_REQUEST/.test(code) ||
-    code === "ECONNRESET"
-  ) {
+  if (/WRONG_VERSION|PACKET_LENGTH|UNEXPECTED_MESSAGE|UNKNOWN_PROTOCOL|HTTP_REQUEST|^ECONNRESET$/.test(code)) {
     return `the server does not use TLS on this port (${code}): use its TLS port, or a protocol without SSL`
   }
   if (/ALERT|CERTIFICATE/.test(code)) {

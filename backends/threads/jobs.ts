@@ -75,11 +75,9 @@ class JobChannel {
   #complete(message: JobResult): void {
     const { result, release } = this.#calls.shift()!
     release()
-    if ("output" in message) this.#onBusy?.(message.busyMs)
-    Deferred.doneUnsafe(
-      result,
-      "output" in message ? Effect.succeed(message.output) : Effect.die(new Error(message.defect))
-    )
+    if ("defect" in message) return void Deferred.doneUnsafe(result, Effect.die(new Error(message.defect)))
+    this.#onBusy?.(message.busyMs)
+    Deferred.doneUnsafe(result, Effect.succeed(message.output))
   }
 
   #failAll(loss: string | undefined): void {

@@ -62,15 +62,10 @@ export class WorkerThread {
   /** Throws if the operating system cannot create another thread. */
   constructor({ program, priority, onStop, onExit }: ThreadOptions) {
     const workerData: ThreadData = { priority }
+    const title = `${priority} worker thread`
     this.priority = priority
     this.#thread = startThread(
-      {
-        url: program,
-        title: `${priority} worker thread`,
-        name: priority,
-        workerData,
-        resourceLimits: threadLimits.heap
-      },
+      { url: program, title, name: priority, workerData, resourceLimits: threadLimits.heap },
       {
         onMessage: (messages: ReadonlyArray<FromThread>) => this.#receive(messages),
         onStop: (loss) => {
@@ -108,10 +103,8 @@ export class WorkerThread {
   }
 
   /** The caller must have picked this thread from the pool in the same tick. The listener is never called synchronously. */
-  open<Sent, Received>(
-    { service, body, transfer }: ChannelRequest,
-    listener: ChannelListener<Received>
-  ): Channel<Sent> {
+  open<Sent, Received>(request: ChannelRequest, listener: ChannelListener<Received>): Channel<Sent> {
+    const { service, body, transfer } = request
     const id = this.#nextId++
     const channel: OpenChannel = { service, listener, releases: new Set() }
     const post = (message: ToThread, moved?: ReadonlyArray<Transferable>): (() => void) => {

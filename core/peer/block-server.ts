@@ -55,9 +55,8 @@ const makeBlockServer = (runs: RunReader["Service"]): BlockServer["Service"] => 
         const wanted = parseRequest(request)
         if (wanted === undefined) return Effect.succeed(refusal(errorCodes.INVALID_REQUEST, "invalid block request"))
         if (served >= peerLimits.peerBlocksServed) {
-          return Effect.succeed(
-            refusal(errorCodes.THROTTLING_QUOTA_EXCEEDED, `${served} blocks are already being read`)
-          )
+          const why = `${served} blocks are already being read`
+          return Effect.succeed(refusal(errorCodes.THROTTLING_QUOTA_EXCEEDED, why))
         }
         served++
         return reserve(budget, totalBytesOf(wanted.runs), hold).pipe(
@@ -92,16 +91,11 @@ const refusal = (errorCode: number, why: string): Response => ({
   bytes: Buffer.alloc(0)
 })
 
-interface Wanted {
-  readonly block: BlockAddress
-  readonly runs: ReadonlyArray<NeededRun>
-}
-
 /**
  * Parses the request, or returns undefined if it is invalid. The segment's address is trusted, because it comes from
  * the log.
  */
-const parseRequest = (request: Request): Wanted | undefined => {
+const parseRequest = (request: Request): { block: BlockAddress; runs: ReadonlyArray<NeededRun> } | undefined => {
   const { segmentId, createdAtMs, bucketSet, ackedBuckets, segmentBytes, byteOffset, byteLength, runs } = request
   const isPlace =
     isCount(createdAtMs) &&

@@ -39,9 +39,9 @@ interface Parts extends OutageOptions {
 /** The pings to one agent. */
 interface Contact {
   /** The time at which the ping in flight was sent. */
-  pingingSinceMs: number | undefined
+  pingingSinceMs?: number | undefined
   hasFailed: boolean
-  last: (OutageReport & { readonly requestedAtMs: number }) | undefined
+  last?: OutageReport & { readonly requestedAtMs: number }
 }
 
 export const outageLayer = (
@@ -117,11 +117,7 @@ class OutageWatch implements DatabaseOutage {
     const sessions = new Set(agents.map(({ session }) => session))
     for (const session of this.#contacts.keys()) if (!sessions.has(session)) this.#contacts.delete(session)
     for (const agent of agents) {
-      const contact = this.#contacts.getOrInsert(agent.session, {
-        pingingSinceMs: undefined,
-        hasFailed: false,
-        last: undefined
-      })
+      const contact = this.#contacts.getOrInsert(agent.session, { hasFailed: false })
       if (contact.pingingSinceMs !== undefined) continue
       contact.pingingSinceMs = this.#nowMs
       yield* Effect.forkChild(this.#ping(agent, contact))

@@ -24,10 +24,8 @@ export const requestAddresses = (
     .link(agent)
     .request(PeerAddresses, {}, { timeoutMs: peerLimits.addressesTimeoutMs })
     .pipe(
-      Effect.match({
-        onSuccess: (response) => ({ ...response, addresses: addressesIn(response) }),
-        onFailure: () => undefined
-      })
+      Effect.map((response) => ({ ...response, addresses: addressesIn(response) })),
+      Effect.orElseSucceed(() => undefined)
     )
 
 export const makeAddressesHandler =

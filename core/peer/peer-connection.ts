@@ -14,7 +14,6 @@
 import { Effect, Exit, Scope } from "effect"
 import { type Connection, type ConnectOptions, connect as connectClient } from "#core/client/connection.ts"
 import { limits } from "#core/model/limits.ts"
-import { type Uuid } from "#core/model/uuid.ts"
 import { ConnectError, type Connector, type TlsSettings } from "#core/ports/connector.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import { type Api, type RequestInput, type ResponseOf } from "#core/protocol/schema.ts"
@@ -22,7 +21,7 @@ import { PeerHello } from "./api/10000-peer-hello.ts"
 import { PeerProof } from "./api/10009-peer-proof.ts"
 import { peerLimits } from "./limits.ts"
 import { peerApis } from "./peer-session.ts"
-import { PeerError, peerErrorOf } from "./peer-error.ts"
+import { type PeerError, peerErrorOf, refusal } from "./peer-error.ts"
 import { identityOf, type PeerIdentity } from "./peer-identity.ts"
 import {
   missingCredentialOf,
@@ -32,12 +31,7 @@ import {
   strangerCheckOf
 } from "./peer-security.ts"
 import { newChallenge, NO_COMMON_SECRET, computeProof, provenSecret, type Transcript } from "./secret-proof.ts"
-
-/** The process that is expected at the other end. */
-interface ExpectedPeer {
-  readonly name: string
-  readonly session: Uuid
-}
+import { type ClientError } from "#core/client/client-error.ts"
 
 export interface PeerConnectOptions {
   readonly host: string
@@ -45,8 +39,8 @@ export interface PeerConnectOptions {
   readonly self: PeerIdentity
   readonly clusterId: string
   readonly security?: PeerSecurity | undefined
-  /** If this is undefined, any agent of the cluster is accepted. */
-  readonly expected?: ExpectedPeer | undefined
+  /** The process that is expected at the other end. If this is undefined, any agent of the cluster is accepted. */
+  readonly expected?: Pick<PeerIdentity, "name" | "session"> | undefined
   /** The kind of traffic that the connection carries. It defaults to `log`. */
   readonly traffic?: TrafficClass
 }
@@ -134,9 +128,6 @@ export const connect = Effect.fn("PeerConnection.connect")(function* (
   )
 })
 
-const refusal = (peer: string, reason: PeerError["reason"], cause: unknown): PeerError =>
-  new PeerError({ reason, outcome: "definite", peer, operation: "connect", cause })
-
 const dial = ({ host, port, self, traffic = "log" }: PeerConnectOptions, peer: string, tls?: TlsSettings) =>
   connectClient({
     host,
@@ -146,7 +137,7 @@ const dial = ({ host, port, self, traffic = "log" }: PeerConnectOptions, peer: s
     requestTimeoutMs: peerLimits.peerConnectMs,
     ...TRAFFIC_CLASSES[traffic],
     onTimeout: "close-if-stuck"
-  }).pipe(Effect.mapError((error) => connectErrorOf(error, peer)))
+  }).pipe(whileConnecting(peer))
 
 /** Returns the TLS settings to try, in order. Undefined stands for plaintext. */
 const channelsOf = ({ mode, tls, databaseSecret }: PeerSecurity): ReadonlyArray<TlsSettings | undefined> => {
@@ -196,7 +187,7 @@ const openAndGreet = Effect.fnUntraced(function* (
   const challenge = security.secrets === undefined ? null : newChallenge()
   const response = yield* connection
     .request(PeerHello, version, { clusterId, ...identityOf(self), secret: null, challenge })
-    .pipe(Effect.mapError((error) => connectErrorOf(error, peer)))
+    .pipe(whileConnecting(peer))
   if (response.errorCode === errorCodes.INCONSISTENT_CLUSTER_ID) {
     return yield* refusal(peer, "Foreign", response.errorMessage)
   }
@@ -214,27 +205,16 @@ const openAndGreet = Effect.fnUntraced(function* (
   if (isStranger() || (lack !== undefined && security.mode === "require"))
     return yield* refusal(peer, "Denied", lack ?? NOT_AUTHENTICATED)
   if (challenge !== null && response.challenge !== null) {
-    const transcript = {
-      clusterId,
-      client: { ...self, challenge },
-      server: { ...response, challenge: response.challenge }
-    }
-    const verdict = yield* Effect.mapError(exchangeProofs(connection, security.secrets!(), transcript), (error) =>
-      connectErrorOf(error, peer)
-    )
+    const server = { ...response, challenge: response.challenge }
+    const transcript = { clusterId, client: { ...self, challenge }, server }
+    const verdict = yield* exchangeProofs(connection, security.secrets!(), transcript).pipe(whileConnecting(peer))
     if (verdict !== "proven") {
       lack = `${[self.name, response.name].toSorted().join(" and ")}: ${NO_COMMON_SECRET}`
       if (verdict === "refused" || security.mode === "require") return yield* refusal(peer, "Denied", lack)
     }
   }
-  return makePeerConnection({
-    connection,
-    isStranger,
-    versions,
-    identity: identityOf(response),
-    peer,
-    lack: lack ?? response.lack ?? undefined
-  })
+  const greeted = { peer: identityOf(response), lack: lack ?? response.lack ?? undefined }
+  return makePeerConnection(connection, { peer, versions, isStranger }, greeted)
 })
 
 const exchangeProofs = Effect.fnUntraced(function* (
@@ -248,25 +228,23 @@ const exchangeProofs = Effect.fnUntraced(function* (
   return proof !== null && provenSecret(secrets, "server", transcript, [proof]) !== undefined ? "proven" : "unproven"
 })
 
-const makePeerConnection = (made: {
-  readonly connection: Connection
-  readonly isStranger: () => boolean
-  readonly versions: ReadonlyMap<number, number>
-  readonly identity: PeerIdentity
-  readonly lack: string | undefined
-  readonly peer: string
-}): PeerConnection => {
-  const { connection, isStranger, versions, identity, peer } = made
+const makePeerConnection = (
+  connection: Connection,
+  { peer, versions, isStranger }: { peer: string; versions: ReadonlyMap<number, number>; isStranger: () => boolean },
+  greeted: Pick<PeerConnection, "peer" | "lack">
+): PeerConnection => {
   const send: PeerConnection["send"] = (api, body, { timeoutMs }) => {
     if (isStranger()) connection.close(NOT_AUTHENTICATED)
     const version = versions.get(api.key)
-    if (version === undefined) return { response: Effect.fail(unknownApi(api, peer)), abandon: () => {} }
+    if (version === undefined) {
+      const unknown = refusal(peer, "Malformed", "the agents have no common version of this API", api.name)
+      return { response: Effect.fail(unknown), abandon: () => {} }
+    }
     const { response, abandon } = connection.enqueue(api, version, body, { timeoutMs })
     return { response: Effect.mapError(response, (error) => peerErrorOf(error, peer)), abandon }
   }
   return {
-    peer: identity,
-    lack: made.lack,
+    ...greeted,
     send,
     request: (api, body, options) => Effect.suspend(() => send(api, body, options).response),
     onClosed: (listener) => connection.onFault((fault) => listener(peerErrorOf(fault, peer))),
@@ -278,19 +256,8 @@ const makePeerConnection = (made: {
 }
 
 /** Errors while connecting are definite, because no request has been sent yet. */
-const connectErrorOf = (error: Parameters<typeof peerErrorOf>[0], peer: string): PeerError => {
-  const { reason, cause } = peerErrorOf(error, peer)
-  return refusal(peer, reason, cause)
-}
-
-const unknownApi = ({ name }: Api, peer: string): PeerError =>
-  new PeerError({
-    reason: "Malformed",
-    outcome: "definite",
-    peer,
-    operation: name,
-    cause: "the agents have no common version of this API"
-  })
+const whileConnecting = (peer: string) =>
+  Effect.mapError((error: ClientError) => refusal(peer, peerErrorOf(error, peer).reason, error.cause))
 
 /** Returns the newest version of each API that both agents support, by API key. */
 const versionsOf = ({ apiVersions }: Connection): ReadonlyMap<number, number> =>

@@ -80,6 +80,4 @@ export const makeGroupHandler =
     )
   }
 
-const refusal = (errorMessage: string) => {
-  return { errorCode: errorCodes.NOT_COORDINATOR, errorMessage, answer: Buffer.alloc(0) }
-}
+const refusal = (why: string) => ({ errorCode: errorCodes.NOT_COORDINATOR, errorMessage: why, answer: Buffer.alloc(0) })

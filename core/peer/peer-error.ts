@@ -35,19 +35,16 @@ export class PeerError extends Schema.TaggedError<PeerError>()("PeerError", {
   }
 }
 
+/** The error of a request that was never sent. */
+export const refusal = (peer: string, reason: PeerError["reason"], cause: unknown, operation = "connect"): PeerError =>
+  new PeerError({ reason, outcome: "definite", peer, operation, cause })
+
 export const peerErrorOf = (error: ClientError, peer: string): PeerError => {
   const { outcome, operation } = error
   return new PeerError({ reason: reasonOf(error), outcome, peer, operation, cause: error.cause })
 }
 
 const reasonOf = ({ reason, cause }: ClientError): PeerError["reason"] => {
-  switch (reason) {
-    case "Unreachable":
-      return cause instanceof ConnectError && cause.reason === "Refused" ? "Refused" : "Unreachable"
-    case "UnsupportedVersion":
-    case "Unencodable":
-      return "Malformed"
-    default:
-      return reason
-  }
+  if (reason === "Unreachable" && cause instanceof ConnectError && cause.reason === "Refused") return "Refused"
+  return reason === "UnsupportedVersion" || reason === "Unencodable" ? "Malformed" : reason
 }

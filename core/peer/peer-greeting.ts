@@ -77,12 +77,8 @@ export class PeerGreeting {
     if (transcript === undefined) return Effect.succeed({ hangup: "an unexpected PeerProof" })
     this.#transcript = undefined
     const { security, onRefused } = this.#options
-    const secret = provenSecret(
-      security.secrets!(),
-      "client",
-      transcript,
-      proofs.map(({ proof }) => proof)
-    )
+    const offered = proofs.map(({ proof }) => proof)
+    const secret = provenSecret(security.secrets!(), "client", transcript, offered)
     if (secret === undefined) {
       return security.mode === "require"
         ? Effect.as(onRefused(NO_COMMON_SECRET), { errorCode: errorCodes.CLUSTER_AUTHORIZATION_FAILED, proof: null })

@@ -26,11 +26,9 @@ export const refusalOf = (hello: RequestOf<typeof PeerHello>, clusterId: string)
     return { errorCode: errorCodes.INCONSISTENT_CLUSTER_ID, errorMessage: "the agents belong to different clusters" }
   }
   const isNamed = hello.name !== "" && hello.name.length <= limits.agentNameLengthMax
-  if (!isNamed || hello.nodeId < 0) {
-    return {
-      errorCode: errorCodes.INVALID_REQUEST,
-      errorMessage: "PeerHello must include a valid agent name and node id"
-    }
+  if (isNamed && hello.nodeId >= 0) return undefined
+  return {
+    errorCode: errorCodes.INVALID_REQUEST,
+    errorMessage: "PeerHello must include a valid agent name and node id"
   }
-  return undefined
 }

@@ -13,12 +13,12 @@ import { Cause, type Clock, Effect, Exit, type Fiber, Option, Random, type Scope
 import { pauseAfter } from "#core/model/backoff.ts"
 import { limits } from "#core/model/limits.ts"
 import { type Connector } from "#core/ports/connector.ts"
-import { type Api, type RequestInput, type ResponseOf } from "#core/protocol/schema.ts"
+import { type Api, type RequestInput } from "#core/protocol/schema.ts"
 import { monotonicMsOf } from "#core/runtime/monotonic.ts"
 import { type EventName, logEvent } from "#core/telemetry/log-events.ts"
 import { peerLimits } from "./limits.ts"
 import { type PendingPeerRequest, type PeerConnection, type PeerRequestOptions } from "./peer-connection.ts"
-import { PeerError } from "./peer-error.ts"
+import { type PeerError, refusal } from "./peer-error.ts"
 import { type PeerIdentity } from "./peer-identity.ts"
 
 /**
@@ -33,11 +33,7 @@ export interface PeerAddress extends PeerIdentity {
 export interface PeerLink {
   readonly agent: PeerAddress
   /** Sends a request, connecting first if necessary. The timeout includes the time to connect. */
-  readonly request: <A extends Api>(
-    api: A,
-    body: RequestInput<A>,
-    options: PeerRequestOptions
-  ) => Effect.Effect<ResponseOf<A>, PeerError>
+  readonly request: PeerConnection["request"]
   /** Closes the current connection. All requests fail, also those that wait for a connection. The next one reconnects. */
   readonly reset: (why: string) => void
   /** A link that is not in use is also `down`. */
@@ -93,16 +89,11 @@ export class ManagedLink implements PeerLink {
   }
 
   get isInUse(): boolean {
-    if (this.#requests > 0) return true
-    return monotonicMsOf(this.#context.clock) - this.#usedAtMs < peerLimits.peerLinkIdleMs
+    return this.#requests > 0 || monotonicMsOf(this.#context.clock) - this.#usedAtMs < peerLimits.peerLinkIdleMs
   }
 
-  request<A extends Api>(
-    api: A,
-    body: RequestInput<A>,
-    options: PeerRequestOptions
-  ): Effect.Effect<ResponseOf<A>, PeerError> {
-    return Effect.suspend(() => {
+  readonly request: PeerLink["request"] = (api, body, options) =>
+    Effect.suspend(() => {
       if (this.#state === "retired" || this.#state === "pausing") return Effect.fail(this.#errorNow(api))
       this.#requests++
       const pending =
@@ -115,7 +106,6 @@ export class ManagedLink implements PeerLink {
         })
       )
     })
-  }
 
   /** Closes the connection if the link is not in use. */
   closeIdle(): void {
@@ -137,11 +127,7 @@ export class ManagedLink implements PeerLink {
     this.#fiber?.interruptUnsafe()
   }
 
-  #requestLater<A extends Api>(
-    api: A,
-    body: RequestInput<A>,
-    { timeoutMs }: PeerRequestOptions
-  ): Effect.Effect<ResponseOf<A>, PeerError> {
+  #requestLater<A extends Api>(api: A, body: RequestInput<A>, { timeoutMs }: PeerRequestOptions) {
     if (this.#waiters.size >= limits.peerRequestsQueued) {
       return Effect.fail(this.#errorOf("Overloaded", `${this.#waiters.size} requests are already waiting`, api.name))
     }
@@ -235,12 +221,9 @@ export class ManagedLink implements PeerLink {
 
   /** Returns the pause before the next attempt: none after a stable connection, and otherwise a backoff with jitter. */
   #pause(): Effect.Effect<number> {
-    const failures = this.#failures
-    if (failures === 0) return Effect.succeed(0)
-    const longestMs = pauseAfter(failures, {
-      firstMs: peerLimits.peerReconnectMs,
-      maxMs: peerLimits.peerReconnectMsMax
-    })
+    if (this.#failures === 0) return Effect.succeed(0)
+    const { peerReconnectMs: firstMs, peerReconnectMsMax: maxMs } = peerLimits
+    const longestMs = pauseAfter(this.#failures, { firstMs, maxMs })
     return Effect.map(Random.next, (random) => longestMs * (0.5 + random / 2))
   }
 
@@ -281,7 +264,6 @@ export class ManagedLink implements PeerLink {
 
   #errorOf(reason: PeerError["reason"], cause: unknown, operation = "connect"): PeerError {
     const { name, peerHost, peerPort } = this.agent
-    const peer = `${name} (${peerHost}:${peerPort})`
-    return new PeerError({ reason, outcome: "definite", peer, operation, cause })
+    return refusal(`${name} (${peerHost}:${peerPort})`, reason, cause, operation)
   }
 }

@@ -21,13 +21,14 @@ import { Metrics } from "#core/telemetry/metrics.ts"
 import { monotonicMsOf } from "#core/runtime/monotonic.ts"
 import { peerLimits } from "./limits.ts"
 import { connect, type PeerConnection, type TrafficClass } from "./peer-connection.ts"
-import { PeerError } from "./peer-error.ts"
+import { type PeerError, refusal } from "./peer-error.ts"
 import { type PeerIdentity } from "./peer-identity.ts"
 import { type LinkContext, ManagedLink, type PeerAddress, type PeerLink } from "./peer-link.ts"
 import { PeerSecurity } from "./peer-security.ts"
 import { FollowedLog } from "#core/log/tail/followed-log.ts"
 import { assert } from "#core/model/assert.ts"
 import { PeerDirectory } from "#core/ports/peer-directory.ts"
+import { byLabel } from "#core/telemetry/metrics/metric-spec.ts"
 
 export { type TrafficClass } from "./peer-connection.ts"
 export { type PeerAddress, type PeerLink } from "./peer-link.ts"
@@ -56,6 +57,7 @@ export class PeerLinks extends Context.Service<
 export const make = Effect.fnUntraced(function* (
   options: PeerLinksOptions
 ): Effect.fn.Return<PeerLinks["Service"], never, Connector | Metrics | Scope.Scope> {
+  const { members, ...own } = options
   const connector = yield* Connector
   const metrics = yield* Metrics
   const fibers = yield* FiberSet.make<void>()
@@ -64,21 +66,33 @@ export const make = Effect.fnUntraced(function* (
   const logged = new LogLimiter({ pauseMs: peerLimits.peerStableMs, keysMax: peerLimits.peerLinksMax })
   const mayLog: LinkContext["mayLog"] = (event, { session }) =>
     logged.admit(`${session} ${event}`, monotonicMsOf(clock)) !== undefined
-  const contextOf = (traffic: TrafficClass): LinkContext => ({
-    clock,
-    run,
-    mayLog,
-    connect: (agent) => connectTo(options, agent, traffic)
-  })
+  const connectTo = ({ name, session, peerHost: host, peerPort: port }: PeerAddress, traffic: TrafficClass) =>
+    connect({ ...own, host, port, expected: { name, session }, traffic })
   const links = new Map<string, Entry>()
   yield* Effect.addFinalizer(() => Effect.sync(() => retireAll(links)))
-  const sweep = Effect.sync(() => sweepLinks(links, options))
+  const sweep = Effect.sync(() => sweepLinks(links, members()))
   yield* startBackgroundTask({ work: sweep, pauseMs: peerLimits.peerLinkSweepMs })
   yield* metrics.observe("meridian_peer_links", () => countStates(links))
-  const streams = { open: 0 }
+  let streams = 0
   return PeerLinks.of({
-    link: (agent, traffic = "log") => linkTo(links, { agent, traffic }, contextOf),
-    openStream: (agent) => Effect.provideService(openStream(options, agent, streams), Connector, connector)
+    link: (agent, traffic = "log") => {
+      const key = `${agent.session}/${traffic}`
+      const known = links.get(key)
+      if (known !== undefined) return known.link
+      const link = new ManagedLink(agent, { clock, run, mayLog, connect: (to) => connectTo(to, traffic) })
+      if (links.size >= peerLimits.peerLinksMax) link.retire("Overloaded", `${links.size} links are already open`)
+      else links.set(key, { link, sweepsAbsent: 0 })
+      return link
+    },
+    openStream: Effect.fnUntraced(function* (agent) {
+      if (streams >= peerLimits.peerStreamsMax)
+        return yield* refusal(agent.name, "Overloaded", `${streams} streams are already open`)
+      yield* Effect.acquireRelease(
+        Effect.sync(() => streams++),
+        () => Effect.sync(() => streams--)
+      )
+      return yield* Effect.provideService(connectTo(agent, "log"), Connector, connector)
+    })
   })
 })
 
@@ -88,22 +102,8 @@ interface Entry {
   sweepsAbsent: number
 }
 
-const linkTo = (
-  links: Map<string, Entry>,
-  { agent, traffic }: { readonly agent: PeerAddress; readonly traffic: TrafficClass },
-  contextOf: (traffic: TrafficClass) => LinkContext
-): PeerLink => {
-  const key = `${agent.session}/${traffic}`
-  const known = links.get(key)
-  if (known !== undefined) return known.link
-  const link = new ManagedLink(agent, contextOf(traffic))
-  if (links.size >= peerLimits.peerLinksMax) link.retire("Overloaded", `${links.size} links are already open`)
-  else links.set(key, { link, sweepsAbsent: 0 })
-  return link
-}
-
-const sweepLinks = (links: Map<string, Entry>, { members }: PeerLinksOptions): void => {
-  const present = new Set(members().map(({ session }) => session))
+const sweepLinks = (links: Map<string, Entry>, members: ReturnType<PeerLinksOptions["members"]>): void => {
+  const present = new Set(members.map(({ session }) => session))
   for (const [key, entry] of links) {
     entry.sweepsAbsent = present.has(entry.link.agent.session) ? 0 : entry.sweepsAbsent + 1
     entry.link.closeIdle()
@@ -121,42 +121,17 @@ const retireAll = (links: Map<string, Entry>): void => {
 const countStates = (links: Map<string, Entry>) => {
   const counts = { connected: 0, connecting: 0, down: 0 }
   for (const { link } of links.values()) counts[link.state]++
-  return Object.entries(counts).map(([state, value]) => ({ value, attributes: { state } }))
+  return byLabel("state", counts)
 }
 
-const openStream = Effect.fnUntraced(function* (
-  options: PeerLinksOptions,
-  agent: PeerAddress,
-  streams: { open: number }
-) {
-  if (streams.open >= peerLimits.peerStreamsMax) {
-    const [peer, cause] = [agent.name, `${streams.open} streams are already open`]
-    return yield* new PeerError({ reason: "Overloaded", outcome: "definite", peer, operation: "connect", cause })
-  }
-  yield* Effect.acquireRelease(
-    Effect.sync(() => streams.open++),
-    () => Effect.sync(() => streams.open--)
-  )
-  return yield* connectTo(options, agent, "log")
-})
-
-const connectTo = (
-  { self, clusterId, security }: PeerLinksOptions,
-  { name, session, peerHost, peerPort }: PeerAddress,
-  traffic: TrafficClass
-) => connect({ host: peerHost, port: peerPort, self, clusterId, security, expected: { name, session }, traffic })
-
 /** Provides this agent's links to the other agents, under its own identity. */
-export const linksLayer = ({
-  shard
-}: {
-  readonly shard: number
-}): Layer.Layer<PeerLinks, never, FollowedLog | PeerDirectory | Connector | Metrics> =>
-  Layer.unwrap(
+export const linksLayer = (
+  shard: number
+): Layer.Layer<PeerLinks, never, FollowedLog | PeerDirectory | Connector | Metrics> =>
+  Layer.effect(
+    PeerLinks,
     Effect.gen(function* () {
-      const own = yield* ownIdentity(shard)
-      const directory = yield* PeerDirectory
-      return PeerLinks.layer({ ...own, members: directory.allAgents })
+      return yield* make({ ...(yield* ownIdentity(shard)), members: (yield* PeerDirectory).allAgents })
     })
   )
 

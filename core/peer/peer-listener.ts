@@ -22,7 +22,7 @@ import { peerLimits } from "./limits.ts"
 import { PeerGreeting } from "./peer-greeting.ts"
 import { type PeerIdentity } from "./peer-identity.ts"
 import { NO_PEER_SECURITY, type PeerSecurity } from "./peer-security.ts"
-import { type PeerHandlers, PeerSession } from "./peer-session.ts"
+import { makePeerSession, type PeerHandlers } from "./peer-session.ts"
 import { byLabel } from "#core/telemetry/metrics/metric-spec.ts"
 
 export { type PeerConnectionContext, type PeerHandlers } from "./peer-session.ts"
@@ -66,19 +66,19 @@ export const listen = Effect.fn("PeerListener.listen")(function* (
   const refusalsOf = refusalLog(clock, counters)
   const policyOf = (address: string): ConnectionPolicy => {
     const greeting = new PeerGreeting({ self, clusterId, security, onRefused: refusalsOf(address) })
-    const session = new PeerSession({ greeting, handlers })
+    const session = makePeerSession(greeting, handlers)
     const acceptedAtMs = monotonicMsOf(clock)
     return {
-      dispatcher: makeDispatcher({ served: session.served(), counters, clock }),
+      dispatcher: makeDispatcher({ served: session.served, counters, clock }),
       get frameBytesMax() {
-        return session.isAccepted ? limits.peerFrameBytesMax : peerLimits.peerHelloBytesMax
+        return greeting.peer === undefined ? peerLimits.peerHelloBytesMax : limits.peerFrameBytesMax
       },
       requestsInFlightMax: limits.peerRequestsInFlight,
       unorderedRequestsMax: peerLimits.peerGroupRequestsInFlight,
       onHandshake: (tls) => greeting.secured(tls),
-      onEnd: () => session.closed(),
+      onEnd: session.closed,
       overdue: (nowMs) => {
-        const isLate = !session.isAccepted && nowMs - acceptedAtMs >= peerLimits.peerHelloMs
+        const isLate = greeting.peer === undefined && nowMs - acceptedAtMs >= peerLimits.peerHelloMs
         return isLate ? "it did not identify itself in time" : undefined
       }
     }
@@ -95,9 +95,7 @@ export const listen = Effect.fn("PeerListener.listen")(function* (
       allowsPlaintext: true
     },
     onConnection: (transport) => connections.accept(transport, policyOf(transport.peer)),
-    onRefused: () => {
-      counters.connectionsRefused++
-    }
+    onRefused: () => void counters.connectionsRefused++
   })
 })
 

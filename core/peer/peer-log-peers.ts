@@ -30,7 +30,7 @@ import { PeerSubmitEarly } from "./api/10014-peer-submit-early.ts"
 import { PeerQuorumReached } from "./api/10015-peer-quorum-reached.ts"
 import { peerLimits } from "./limits.ts"
 import { type PeerError } from "./peer-error.ts"
-import { type PeerLinks } from "./peer-links.ts"
+import { type PeerLinks, type TrafficClass } from "./peer-links.ts"
 import { type PeerConnectionContext, type PeerHandlers } from "./peer-session.ts"
 import { type OutageReport } from "#core/ports/database-outage.ts"
 
@@ -42,7 +42,8 @@ export const makeLogPeers = (parts: {
 }): LogPeers["Service"] => {
   const { shard, preference, directory, links } = parts
   // The cast is safe, because members come from the directory, which returns full agent records.
-  const addressOf = (member: LogMember) => member as AgentRecord
+  const linkTo = (member: LogMember, traffic?: TrafficClass) => links.link(member as AgentRecord, traffic)
+  const commandOptions = { timeoutMs: limits.commandResolveMs }
   return {
     self: directory.self,
     homeRegion: preference.homeRegion,
@@ -55,45 +56,29 @@ export const makeLogPeers = (parts: {
     memberUntilMs: directory.memberUntilMs,
     isFenced: directory.isFenced,
     openStream: (member) =>
-      Effect.map(Effect.mapError(links.openStream(addressOf(member)), errorOf(member)), (connection) => ({
+      Effect.map(Effect.mapError(links.openStream(member as AgentRecord), errorOf(member)), (connection) => ({
         onClosed: (listener) => void connection.onClosed(listener),
         send: ({ command, epoch, isEarly }) =>
-          Effect.suspend(() => {
-            const body = { shard, epoch, command: asBuffer(command) }
-            const api = isEarly === true ? PeerSubmitEarly : PeerSubmit
-            return connection.request(api, body, { timeoutMs: limits.commandResolveMs })
-          }).pipe(Effect.map(toReply), Effect.mapError(errorOf(member))),
+          connection
+            .request(isEarly === true ? PeerSubmitEarly : PeerSubmit, { shard, epoch, command }, commandOptions)
+            .pipe(Effect.map(toReply), Effect.mapError(errorOf(member))),
         reportQuorum: ({ segmentId, ackedBuckets }) =>
           connection
-            .request(
-              PeerQuorumReached,
-              { segmentId, ackedBuckets: [...ackedBuckets] },
-              { timeoutMs: limits.commandResolveMs }
-            )
+            .request(PeerQuorumReached, { segmentId, ackedBuckets }, commandOptions)
             .pipe(Effect.asVoid, Effect.mapError(errorOf(member)))
       })),
     ping: (member) =>
-      links
-        .link(addressOf(member))
+      linkTo(member)
         .request(PeerPing, { shard }, { timeoutMs: limits.sequencerPingTimeoutMs })
         .pipe(Effect.mapError(errorOf(member))),
     delegate: (member, { task, ...row }) =>
-      links
-        .link(addressOf(member), "groups")
+      linkTo(member, "groups")
         .request(PeerUpkeep, { shard, ...row, ...taskFieldsOf(task) }, { timeoutMs: peerLimits.upkeepTimeoutMs })
         .pipe(Effect.map(toTaskReply), Effect.mapError(errorOf(member))),
-    sendUpdate: (member, update) => {
-      const { epoch, tailSeq, rows, relayTo } = update
-      const sent = rows.map((row) => ({ ...row, entry: asBuffer(row.entry) }))
-      return links
-        .link(addressOf(member))
-        .request(
-          PeerEntries,
-          { shard, epoch, tailSeq, relayTo: [...relayTo], rows: sent },
-          { timeoutMs: limits.updateTimeoutMs }
-        )
+    sendUpdate: (member, { epoch, tailSeq, rows, relayTo }) =>
+      linkTo(member)
+        .request(PeerEntries, { shard, epoch, tailSeq, relayTo, rows }, { timeoutMs: limits.updateTimeoutMs })
         .pipe(Effect.asVoid, Effect.mapError(errorOf(member)))
-    }
   }
 }
 
@@ -114,10 +99,10 @@ export const makeLogHandlers = (
     submit: (request, from) => submit(request, from, false),
     submitEarly: (request, from) => submit(request, from, true),
     quorumReached: (report, from) =>
-      Effect.as(
-        Effect.sync(() => server.quorumReached(report, streamOf(from))),
-        {}
-      ),
+      Effect.sync(() => {
+        server.quorumReached(report, streamOf(from))
+        return {}
+      }),
     entries: (request) =>
       Effect.sync(() => {
         if (request.shard !== shard) return { errorCode: errorCodes.INVALID_REQUEST, appliedSeq: 0 }
@@ -136,8 +121,6 @@ export const makeLogHandlers = (
     }
   }
 }
-
-const asBuffer = (bytes: Uint8Array): Buffer => Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength)
 
 const errorOf =
   (member: LogMember) =>
@@ -168,7 +151,7 @@ const failureOf = (errorCode: number, why: string): Response => ({
 const toResponse = (reply: SubmitReply): Response => {
   switch (reply.kind) {
     case "result":
-      return { errorCode: errorCodes.NONE, errorMessage: null, seq: reply.seq, answer: asBuffer(reply.result) }
+      return { errorCode: errorCodes.NONE, errorMessage: null, seq: reply.seq, answer: reply.result }
     case "refused":
       return refusal(reply.why)
     case "failed": {
@@ -212,14 +195,12 @@ const taskOf = (request: RequestOf<typeof PeerUpkeep>): UpkeepTask | undefined =
   return { kind, window, share: { first, last } }
 }
 
-const toTaskResponse = (reply: TaskReply): ResponseInput<typeof PeerUpkeep> =>
-  reply.kind === "done"
-    ? { errorCode: errorCodes.NONE, errorMessage: null, result: reply.result, lastPages: [...(reply.lastPages ?? [])] }
-    : {
-        errorCode: errorCodes.COORDINATOR_NOT_AVAILABLE,
-        errorMessage: reply.why.slice(0, limits.errorMessageLengthMax),
-        result: 0
-      }
+const toTaskResponse = (reply: TaskReply): ResponseInput<typeof PeerUpkeep> => {
+  if (reply.kind === "done")
+    return { errorCode: errorCodes.NONE, errorMessage: null, result: reply.result, lastPages: reply.lastPages ?? [] }
+  const errorMessage = reply.why.slice(0, limits.errorMessageLengthMax)
+  return { errorCode: errorCodes.COORDINATOR_NOT_AVAILABLE, errorMessage, result: 0 }
+}
 
 const toTaskReply = ({ errorCode, errorMessage, result, lastPages }: ResponseOf<typeof PeerUpkeep>): TaskReply =>
   errorCode === errorCodes.NONE

@@ -5,7 +5,7 @@
  * request that is not part of the handshake closes the connection.
  */
 import { Effect } from "effect"
-import { type Hold, type RequestHandles } from "#core/server/request.ts"
+import { type Hold } from "#core/server/request.ts"
 import { type ServedApi } from "#core/server/dispatcher.ts"
 import { type RequestContext } from "#core/server/reply.ts"
 import { buildApiVersionsResponse } from "#core/server/api-versions.ts"
@@ -50,7 +50,8 @@ const UNORDERED = {
   denials: PeerDenials,
   command: PeerCommand,
   upkeep: PeerUpkeep,
-  put: PeerPut
+  put: PeerPut,
+  group: PeerGroup
 }
 
 const HANDLED = { ...ORDERED, ...UNORDERED }
@@ -63,7 +64,7 @@ const HANDLED = { ...ORDERED, ...UNORDERED }
  *
  * The list is sorted by key. Keys below 10,000 belong to Kafka.
  */
-export const peerApis = [ApiVersions, PeerHello, PeerProof, PeerGroup, ...Object.values(HANDLED)].sort(
+export const peerApis = [ApiVersions, PeerHello, PeerProof, ...Object.values(HANDLED)].sort(
   (left, right) => left.key - right.key
 )
 
@@ -84,97 +85,67 @@ export interface PeerConnectionContext {
  * before their first wait happens in that order. They then run concurrently. Closing the connection interrupts the
  * handlers. A handler owns the byte fields of its request.
  */
-export type PeerHandlers = { readonly [Name in keyof typeof HANDLED]: Handle<(typeof HANDLED)[Name]> } & {
+export type PeerHandlers = {
+  readonly [Name in Exclude<keyof typeof HANDLED, "group">]: Handle<(typeof HANDLED)[Name]>
+} & {
   /**
-   * The responses to group requests are sent in any order. The handler must call `park` if the response may take a long
-   * time and it no longer needs the request's bytes. Those bytes then stop counting against the request budget.
+   * The responses to group requests are sent in any order. The last argument is `park`. The handler must call it if the
+   * response may take a long time and it no longer needs the request's bytes, which then leave the request budget.
    */
-  readonly group: (
-    request: RequestOf<typeof PeerGroup>,
-    from: PeerConnectionContext,
-    park: () => void
-  ) => Effect.Effect<ResponseInput<typeof PeerGroup>>
+  readonly group: Handle<typeof PeerGroup, () => void>
 }
 
-type Handle<A extends Api> = (
+/** A `Hold` registers memory to be released once the response has been written to the socket. */
+type Handle<A extends Api, Last = Hold> = (
   request: RequestOf<A>,
   from: PeerConnectionContext,
-  /** Registers memory to be released once the response has been written to the socket. */
-  hold: Hold
+  last: Last
 ) => Effect.Effect<ResponseInput<A>>
 
-interface PeerSessionOptions {
-  readonly greeting: PeerGreeting
-  readonly handlers: PeerHandlers
+interface PeerSession {
+  readonly served: ReadonlyArray<ServedApi>
+  /** The listener calls this when the connection has closed. */
+  readonly closed: () => void
 }
 
-export class PeerSession {
-  readonly #options: PeerSessionOptions
-  readonly #closeListeners = new Set<() => void>()
-  #context: PeerConnectionContext | undefined
-  #isClosed = false
-
-  constructor(options: PeerSessionOptions) {
-    this.#options = options
+export const makePeerSession = (greeting: PeerGreeting, handlers: PeerHandlers): PeerSession => {
+  const closeListeners = new Set<() => void>()
+  let context: PeerConnectionContext | undefined
+  let isClosed = false
+  const onClose = (listener: () => void): (() => void) => {
+    if (isClosed) listener()
+    else closeListeners.add(listener)
+    return () => void closeListeners.delete(listener)
   }
-
-  /** True once the other end has been accepted as an agent of this cluster. */
-  get isAccepted(): boolean {
-    return this.#options.greeting.peer !== undefined
-  }
-
-  served(): ReadonlyArray<ServedApi> {
-    const { greeting, handlers } = this.#options
-    const handled = Object.entries(HANDLED).map(([name, api]): ServedApi => {
-      const handle = handlers[name as keyof typeof HANDLED] as unknown as Handle<Api>
-      const served = this.#served<Api>(api, (request, from, { hold }) => handle(request, from, hold))
-      return name in UNORDERED ? { ...served, isUnordered: true } : served
-    })
-    const handleVersions = (request: RequestOf<typeof ApiVersions>, { apiVersion }: RequestContext) =>
-      buildApiVersionsResponse(advertisedPeerVersions, request, apiVersion)
-    return [
-      { api: ApiVersions, overlaps: false, handle: handleVersions },
-      { api: PeerHello, overlaps: false, handle: (request) => greeting.hello(request) },
-      { api: PeerProof, overlaps: false, handle: (request) => greeting.proof(request) },
-      ...handled,
-      {
-        ...this.#served(PeerGroup, (request, from, { park }) => handlers.group(request, from, park)),
-        isUnordered: true
-      }
-    ]
-  }
-
-  closed(): void {
-    assert(!this.#isClosed, "a connection must close only once")
-    this.#isClosed = true
-    const listeners = [...this.#closeListeners]
-    this.#closeListeners.clear()
-    for (const listener of listeners) listener()
-  }
-
-  #served<A extends Api>(
-    api: A,
-    handle: (
-      request: RequestOf<A>,
-      from: PeerConnectionContext,
-      handles: RequestHandles
-    ) => Effect.Effect<ResponseInput<A>>
-  ): ServedApi {
+  const handled = Object.entries(HANDLED).map(([name, api]): ServedApi => {
+    const handle = handlers[name as keyof PeerHandlers] as unknown as Handle<Api, Hold | (() => void)>
     return {
       api,
       overlaps: true,
-      handle: (request, handles) => {
-        const { peer } = this.#options.greeting
+      isUnordered: name in UNORDERED,
+      handle: (request, { hold, park }) => {
+        const { peer } = greeting
         if (peer === undefined) return Effect.succeed({ hangup: `${api.name} before PeerHello was accepted` })
-        this.#context ??= { peer, onClose: (listener) => this.#onClose(listener) }
-        return handle(request, this.#context, handles)
+        context ??= { peer, onClose }
+        return handle(request, context, api === PeerGroup ? park : hold)
       }
     }
-  }
-
-  #onClose(listener: () => void): () => void {
-    if (this.#isClosed) listener()
-    else this.#closeListeners.add(listener)
-    return () => void this.#closeListeners.delete(listener)
+  })
+  const handleVersions = (request: RequestOf<typeof ApiVersions>, { apiVersion }: RequestContext) =>
+    buildApiVersionsResponse(advertisedPeerVersions, request, apiVersion)
+  return {
+    served: [
+      { api: ApiVersions, overlaps: false, handle: handleVersions },
+      { api: PeerHello, overlaps: false, handle: (request) => greeting.hello(request) },
+      { api: PeerProof, overlaps: false, handle: (request) => greeting.proof(request) },
+      ...handled
+    ],
+    closed: () => {
+      assert(!isClosed, "a connection must close only once")
+      isClosed = true
+      const listeners = [...closeListeners]
+      closeListeners.clear()
+      for (const listener of listeners) listener()
+    }
   }
 }

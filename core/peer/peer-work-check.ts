@@ -22,35 +22,27 @@ interface WorkCheckResult {
  * `othersMs` for the other agents, because one of them may hang. If there are many agents, only some are queried.
  * The caller increments `turn` to query different agents next time.
  */
-export const findWorkingAgents = (
+export const findWorkingAgents = Effect.fnUntraced(function* (
   links: PeerLinks["Service"],
   agents: ReadonlyArray<AgentRecord>,
   { turn, othersMs }: { readonly turn: number; readonly othersMs: number }
-): Effect.Effect<WorkCheckResult> => {
-  const ask = (agent: AgentRecord) =>
-    links
-      .link(agent, "groups")
-      .request(PeerWriteCheck, {}, { timeoutMs: peerLimits.writeCheckTimeoutMs })
-      .pipe(Effect.match({ onSuccess: ({ isWriting }) => isWriting, onFailure: () => false }))
-  return Effect.gen(function* () {
-    const asked = chosen(agents, turn)
-    const able = new Set<AgentRecord>()
-    const isFound = yield* Deferred.make<void>()
-    const note = (agent: AgentRecord, can: boolean) => {
-      if (!can) return Effect.void
-      able.add(agent)
-      return Deferred.succeed(isFound, undefined)
-    }
-    yield* Effect.raceFirst(
-      Effect.forEach(asked, (agent) => Effect.flatMap(ask(agent), (can) => note(agent, can)), {
-        concurrency: "unbounded",
-        discard: true
-      }),
-      Effect.andThen(Deferred.await(isFound), othersMs === 0 ? Effect.void : Effect.sleep(othersMs))
-    )
-    return { asked, able }
+): Effect.fn.Return<WorkCheckResult> {
+  const asked = chosen(agents, turn)
+  const able = new Set<AgentRecord>()
+  const isFound = yield* Deferred.make<void>()
+  const ask = Effect.fnUntraced(function* (agent: AgentRecord) {
+    const link = links.link(agent, "groups")
+    const { isWriting } = yield* link.request(PeerWriteCheck, {}, { timeoutMs: peerLimits.writeCheckTimeoutMs })
+    if (!isWriting) return
+    able.add(agent)
+    yield* Deferred.succeed(isFound, undefined)
   })
-}
+  yield* Effect.raceFirst(
+    Effect.forEach(asked, (agent) => Effect.ignore(ask(agent)), { concurrency: "unbounded", discard: true }),
+    Effect.andThen(Deferred.await(isFound), othersMs === 0 ? Effect.void : Effect.sleep(othersMs))
+  )
+  return { asked, able }
+})
 
 /** Returns whether any of the agents can do its work. */
 export const canAnyWork = (

@@ -23,18 +23,13 @@ export interface ProofSurvey {
   readonly lacks: ReadonlyArray<string>
 }
 
-interface Finding {
-  readonly atMs: number
-  readonly lack: string | undefined
-}
-
 /** Runs the survey until the scope closes. Returns a function that reports the latest findings without I/O. */
 export const surveyProofs: Effect.Effect<() => ProofSurvey, never, PeerDirectory | PeerLinks | Scope.Scope> =
   Effect.gen(function* () {
     const { self, allAgents } = yield* PeerDirectory
     const links = yield* PeerLinks
     const others = () => allAgents().filter(({ session }) => session !== self.session)
-    const findings = new Map<Uuid, Finding>()
+    const findings = new Map<Uuid, { readonly atMs: number; readonly lack: string | undefined }>()
     const probe = Effect.fnUntraced(function* (agent: PeerAddress) {
       const atMs = yield* monotonicMs
       if (atMs - (findings.get(agent.session)?.atMs ?? -Infinity) < peerLimits.proofSurveyMs) return

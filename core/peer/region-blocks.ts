@@ -25,7 +25,7 @@ import { type Metrics } from "#core/telemetry/metrics.ts"
 import { BlockServer } from "./block-server.ts"
 import { linksLayer, PeerLinks } from "./peer-links.ts"
 import { type BlockOwner, BlockPeers, BlockRequestFailed } from "#core/fetch/cache/block-peers.ts"
-import { type BlockAddress, type NeededRun, totalBytesOf } from "#core/fetch/cache/blocks.ts"
+import { type BlockAddress, totalBytesOf } from "#core/fetch/cache/blocks.ts"
 import { agentsForRole } from "#core/model/agent-profile.ts"
 import { limits } from "#core/model/limits.ts"
 import { ownerAmong, seedOf } from "#core/model/rendezvous.ts"
@@ -36,7 +36,6 @@ import { monotonicMsOf } from "#core/runtime/monotonic.ts"
 import { authorAmong } from "#core/segment/segment-id.ts"
 import { PeerBlock } from "./api/10004-peer-block.ts"
 import { peerLimits } from "./limits.ts"
-import { type PeerError } from "./peer-error.ts"
 
 interface RegionBlocksOptions extends RunReaderOptions, BlockPeersOptions {
   /** The shard whose genesis entry has the cluster id. */
@@ -53,7 +52,7 @@ export const layer = (
   Layer.merge(BlockServer.layer, WrittenSegments.layer).pipe(
     Layer.provideMerge(runReaderLayer(options)),
     Layer.provide(blockPeersLayer(options)),
-    Layer.provideMerge(linksLayer(options))
+    Layer.provideMerge(linksLayer(options.shard))
   )
 
 /** Derives the cache scope from the settings. */
@@ -105,13 +104,14 @@ const make = Effect.fnUntraced(function* ({
         authorAmong(candidates, segment.segmentId) ?? ownerAmong(candidates, seedOf(segment.segmentId, byteOffset))
       return owner === undefined || owner.session === self.session ? undefined : owner
     },
-    requestRuns: (owner, block, runs) => {
+    requestRuns: (owner, { segment, byteOffset, byteLength }, runs) => {
       // The cast is safe, because owners come from `ownerOf`, which returns full agent records.
-      const request = links.link(owner as AgentRecord, "blocks").request(PeerBlock, bodyOf(block, runs), {
-        timeoutMs: limits.peerBlockTimeoutMs
-      })
-      return request.pipe(
-        Effect.mapError((error) => toBlockRequestFailed(owner, error)),
+      const link = links.link(owner as AgentRecord, "blocks")
+      const body = { ...segment, byteOffset, byteLength, runs }
+      return link.request(PeerBlock, body, { timeoutMs: limits.peerBlockTimeoutMs }).pipe(
+        Effect.mapError(({ reason, message }) =>
+          failureOf(owner, reason === "Overloaded" ? reason : "Unreachable", message)
+        ),
         Effect.flatMap((response) => checkResponse(owner, response, totalBytesOf(runs))),
         Effect.tapError((error) => Effect.sync(() => (error.reason === "Unreachable" ? avoid(owner) : undefined)))
       )
@@ -128,35 +128,15 @@ const neighboursOf = (self: AgentRecord, scope: "region" | "zone") =>
     return agentsForRole("serve", [...members.filter(isNeighbour), self])
   })
 
-const bodyOf = ({ segment, byteOffset, byteLength }: BlockAddress, runs: ReadonlyArray<NeededRun>) => ({
-  segmentId: segment.segmentId,
-  createdAtMs: segment.createdAtMs,
-  bucketSet: segment.bucketSet,
-  ackedBuckets: [...segment.ackedBuckets],
-  segmentBytes: segment.segmentBytes,
-  byteOffset,
-  byteLength,
-  runs
-})
+const failureOf = ({ name }: BlockOwner, reason: BlockRequestFailed["reason"], cause: string): BlockRequestFailed =>
+  new BlockRequestFailed({ reason, owner: name, cause })
 
-const toBlockRequestFailed = ({ name }: BlockOwner, error: PeerError): BlockRequestFailed =>
-  new BlockRequestFailed({
-    reason: error.reason === "Overloaded" ? "Overloaded" : "Unreachable",
-    owner: name,
-    cause: error.message
-  })
-
-const checkResponse = (
-  { name }: BlockOwner,
-  { errorCode, errorMessage, bytes }: ResponseOf<typeof PeerBlock>,
-  byteLength: number
-): Effect.Effect<Buffer, BlockRequestFailed> => {
+const checkResponse = (owner: BlockOwner, response: ResponseOf<typeof PeerBlock>, byteLength: number) => {
+  const { errorCode, errorMessage, bytes } = response
   if (errorCode === errorCodes.NONE) {
     if (bytes.length === byteLength) return Effect.succeed(bytes)
-    const cause = `expected ${byteLength} bytes, got ${bytes.length}`
-    return Effect.fail(new BlockRequestFailed({ reason: "Refused", owner: name, cause }))
+    return Effect.fail(failureOf(owner, "Refused", `expected ${byteLength} bytes, got ${bytes.length}`))
   }
   const isBusy = errorCode === errorCodes.THROTTLING_QUOTA_EXCEEDED || errorCode === errorCodes.REQUEST_TIMED_OUT
-  const cause = errorMessage ?? `error ${errorCode}`
-  return Effect.fail(new BlockRequestFailed({ reason: isBusy ? "Overloaded" : "Refused", owner: name, cause }))
+  return Effect.fail(failureOf(owner, isBusy ? "Overloaded" : "Refused", errorMessage ?? `error ${errorCode}`))
 }

@@ -119,10 +119,7 @@ const repeat = Effect.fnUntraced(function* <A, R>(
 const dieIfAborted = <A, E, R>(work: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
   Effect.catchCauseIf(work, Cause.hasInterruptsOnly, () => Effect.die("the work was interrupted, but its task was not"))
 
-const workIfOwner = <A, R>(
-  task: BackgroundTask<A, R>
-): Effect.Effect<A | undefined, { readonly message: string }, R> => {
-  const { work, owner } = task
+const workIfOwner = <A, R>({ work, owner }: BackgroundTask<A, R>): ReportedWork<A | undefined, R>["work"] => {
   const isDue = owner === undefined || isOwner(owner.agents.self, owner.agents.members(), owner.taskName)
   return isDue ? work : Effect.undefined
 }
