@@ -86,12 +86,21 @@ export class CommitLog extends Context.Service<
   }
 >()("meridian/core/log/CommitLog") {}
 
+export type Submit = CommitLog["Service"]["submit"]
+
 /** Predicts whether the sequencer will refuse this growth, which saves a command that cannot succeed. */
 export const lacksRoomFor = (log: CommitLog["Service"], growth: Partial<StateSize>): boolean =>
   !hasRoomFor(log.state, log.stateLimits?.() ?? NO_LIMITS, growth)
 
 export const unavailable = (outcome: "definite" | "indefinite", cause: unknown): CommitLogError =>
   new CommitLogError({ reason: "Unavailable", outcome, cause })
+
+export const overloaded = (why: string): CommitLogError =>
+  new CommitLogError({ reason: "Overloaded", outcome: "definite", cause: new Error(why) })
+
+/** Fails with an indefinite error if the effect has not completed in time. */
+export const failAfter = (duration: number, why: string) =>
+  Effect.timeoutOrElse({ duration, orElse: () => Effect.fail(unavailable("indefinite", why)) })
 
 export const withOutcome = ({ reason, cause }: CommitLogError, outcome: "definite" | "indefinite"): CommitLogError =>
   new CommitLogError({ reason, outcome, cause })
@@ -104,7 +113,7 @@ export const changeItems = <A, E>(changes: ReadonlyArray<Effect.Effect<A, E>>): 
 
 /** Makes the commands of `changeItems` wait for the budget, so that they are not refused and leave room for others. */
 export const withItemLimit =
-  (items: Budget, submit: CommitLog["Service"]["submit"]): typeof submit =>
+  (items: Budget, submit: Submit): Submit =>
   (command) =>
     IsListItem.use((isItem) => (isItem ? withReserved(items, 1, submit(command)) : submit(command)))
 

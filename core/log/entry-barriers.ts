@@ -20,7 +20,7 @@ import { type Sequencer } from "./sequencer/sequencer.ts"
 import { effectOf, type Submitter } from "./sequencer/submitter.ts"
 import { type LogTail } from "./tail/log-tail.ts"
 
-type Barrier = Effect.Effect<void, CommitLogError>
+export type Barrier = Effect.Effect<void, CommitLogError>
 export type Barriers = Pick<CommitLog["Service"], "barrier" | "ownBarrier">
 
 interface Parts {

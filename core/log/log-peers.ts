@@ -9,6 +9,7 @@ import { Context, type Effect, Schema, type Scope } from "effect"
 import { type Uuid } from "#core/model/uuid.ts"
 import { type LogRow } from "#core/ports/metadata-store.ts"
 import { type LastPage, type Share, type Window } from "./upkeep/window.ts"
+import { type CommitLogError } from "./commit-log.ts"
 import { type EpochHolder } from "./state/base-state.ts"
 import { type RegionPreference } from "./sequencer/region-preference.ts"
 import { type OrderedStream } from "./sequencer/command-queue.ts"
@@ -38,12 +39,7 @@ export type SubmitReply =
   | { readonly kind: "result"; readonly seq: number; readonly result: Uint8Array }
   /** The sequencer did not decide this command, and will not decide any later command on this stream. */
   | { readonly kind: "refused"; readonly why: string }
-  | {
-      readonly kind: "failed"
-      readonly reason: "Unavailable" | "Overloaded" | "LogStopped"
-      readonly outcome: "definite" | "indefinite"
-      readonly why: string
-    }
+  | ({ readonly kind: "failed"; readonly why: string } & Pick<CommitLogError, "reason" | "outcome">)
 
 export interface SubmittedCommand {
   /** The command is encoded as in command-bytes.ts. */

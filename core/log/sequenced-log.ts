@@ -29,7 +29,7 @@ import { avoidScans, type Barriers } from "./entry-barriers.ts"
 import { logLimits } from "./limits.ts"
 import { makeStateLease, withPinDelay } from "./state-lease.ts"
 import { CommandQueue, type Outcome, SegmentBackPressure } from "./sequencer/command-queue.ts"
-import { CommitLog, type CommitLogError, unavailable, withItemLimit } from "./commit-log.ts"
+import { CommitLog, type CommitLogError, type Submit, unavailable, withItemLimit } from "./commit-log.ts"
 import { FollowedLog, guardedLoop } from "./tail/followed-log.ts"
 import { raiseFormat } from "./upkeep/format-raiser.ts"
 import { Broadcaster } from "./sequencer/broadcaster.ts"
@@ -54,11 +54,10 @@ import {
 import { makeSegmentCommits, SegmentCommits } from "./segment-commits.ts"
 import { HeldCommands } from "./sequencer/held-commands.ts"
 import { receiveCommand } from "./sequencer/incoming-commands.ts"
-import { type LogTail } from "./tail/log-tail.ts"
 import { Sequencer } from "./sequencer/sequencer.ts"
 import { withSpareStreams } from "./sequencer/spare-streams.ts"
 import { backoff, untilSuccess } from "./retry.ts"
-import { effectOf, type SubmitOutcome, Submitter } from "./sequencer/submitter.ts"
+import { effectOf, type SubmitOutcome, Submitter, type SubmitterParts } from "./sequencer/submitter.ts"
 import { makeFailoverWatch, type FailoverWatch, logEndOf } from "./sequencer/failover-watch.ts"
 import { trackLimit } from "#core/telemetry/limit-usage.ts"
 import { type StateLimits, stateLimitsOf } from "./state/state-size.ts"
@@ -129,16 +128,14 @@ export interface SequencedLogOptions {
   readonly formatUpgradeDelayMs?: number
 }
 
-export const layer = (
-  options: SequencedLogOptions = {}
-): Layer.Layer<CommitLog | SegmentCommits | LogServer | SequencerView, never, FollowedLog | LogPeers> =>
+type Services = CommitLog | SegmentCommits | LogServer | SequencerView
+
+export const layer = (options: SequencedLogOptions = {}): Layer.Layer<Services, never, FollowedLog | LogPeers> =>
   Layer.effectContext(make(options))
 
 const SUBMITTER_COUNT = 3
 
-interface Parts {
-  readonly tail: LogTail
-  readonly sequencer: Sequencer
+interface Parts extends SubmitterParts, Pick<FollowedLog["Service"], "store" | "logClock"> {
   readonly submitter: Submitter
   /** Inline commits have their own stream, so that no held, refused or large command delays them. */
   readonly inlineSubmitter: Submitter
@@ -146,19 +143,14 @@ interface Parts {
   readonly segmentSubmitter: Submitter
   readonly held: HeldCommands
   readonly broadcaster: Broadcaster
-  readonly peers: LogPeers["Service"]
   readonly failover: FailoverWatch
-  readonly clock: Clock.Clock
+  readonly backPressure: SegmentBackPressure
   readonly residentLimits: () => ResidentLimits
 }
 
 const make = Effect.fnUntraced(function* (
   options: SequencedLogOptions
-): Effect.fn.Return<
-  Context.Context<CommitLog | SegmentCommits | LogServer | SequencerView>,
-  never,
-  FollowedLog | LogPeers | Scope.Scope
-> {
+): Effect.fn.Return<Context.Context<Services>, never, FollowedLog | LogPeers | Scope.Scope> {
   const { store, tail, writer, logClock } = yield* FollowedLog
   const direct = yield* LogPeers
   // CockroachDB has no primary to follow.
@@ -170,21 +162,13 @@ const make = Effect.fnUntraced(function* (
   const queue = new CommandQueue(backPressure)
   const stateLimits = (): StateLimits => stateLimitsOf(smallestMemoryOf(peers.members()))
   const depth = options.pipelineDepth ?? limits.pipelineDepth
-  const sequencer = new Sequencer({
-    self: { name, session, region },
-    clock,
-    logClock,
-    tail,
-    writer,
-    queue,
-    stateLimits,
-    depth,
-    marker: yield* EpochMarker
-  })
+  const self = { name, session, region }
+  const marker = yield* EpochMarker
+  const sequencer = new Sequencer({ self, clock, logClock, tail, writer, queue, stateLimits, depth, marker })
   yield* trackStateLimits(tail.state, stateLimits)
   yield* trackLimit("resident_runs", () => tail.state.residentRuns / residentLimits().refuseAbove)
   tail.isWriter = () => sequencer.isProgressing
-  const common = { tail, sequencer, peers, clock }
+  const common = { store, logClock, tail, sequencer, peers, clock, backPressure, residentLimits }
   const submitter = new Submitter(common)
   const inlineSubmitter = new Submitter(common)
   yield* Effect.forkScoped(guardedLoop(tail, inlineSubmitter.runOnceUsed))
@@ -193,8 +177,8 @@ const make = Effect.fnUntraced(function* (
   const run = yield* FiberSet.makeRuntime<never, void>()
   const broadcaster = new Broadcaster({ peers, clock, run: (effect) => void run(effect) })
   const failover = makeFailoverWatch({ ...common, submitter, broadcaster, fork: (effect) => void run(effect) })
-  const parts = { ...common, submitter, inlineSubmitter, segmentSubmitter, held, broadcaster, failover, residentLimits }
-  const log = makeCommitLog(parts, options.avoidsScans === true ? yield* avoidScans(parts) : tail, logClock)
+  const parts = { ...common, submitter, inlineSubmitter, segmentSubmitter, held, broadcaster, failover }
+  const log = makeCommitLog(parts, options.avoidsScans === true ? yield* avoidScans(parts) : tail)
   const tasks = new TaskServer({ store, tail, pageRuns: options.indexFlusher?.pageRuns ?? logLimits.indexPageRuns })
   broadcastRows(parts)
   yield* Effect.forkScoped(guardedLoop(tail, sequencer.run))
@@ -206,7 +190,7 @@ const make = Effect.fnUntraced(function* (
   yield* startBackgroundTask({ work: expireHeld, pauseMs: logLimits.commandHeldCheckMs, pausesFirst: true })
   yield* Effect.forkScoped(guardedLoop(tail, failover.heartbeat))
   yield* Effect.forkScoped(guardedLoop(tail, failover.run))
-  const work = upkeep(parts, log, { store, logClock, backPressure }, options)
+  const work = upkeep(parts, log, options)
   yield* Effect.forkScoped(guardedLoop(tail, whileActing(parts, work)))
   const timeouts = abortTimedOutTransactions({ ...log, isSequencer: () => sequencer.isActing, clock })
   yield* Effect.forkScoped(guardedLoop(tail, timeouts))
@@ -234,10 +218,10 @@ const broadcastRows = ({ tail, sequencer, broadcaster }: Parts): void => {
   tail.onApplied((_, row) => {
     unsent = row === undefined || tail.isReceivingUpdates() ? [] : [...unsent, row].slice(-logLimits.takeoverRowsSent)
   })
-  sequencer.onAppended((rows) => {
-    const earlier = rows[0]!.isKept ? unsent.filter(({ seq }) => seq < rows[0]!.seq) : []
+  sequencer.onAppended((row) => {
+    const earlier = row.isKept ? unsent.filter(({ seq }) => seq < row.seq) : []
     unsent = []
-    broadcaster.broadcast({ ...logEndOf(tail), rows: [...earlier, ...rows] })
+    broadcaster.broadcast({ ...logEndOf(tail), rows: [...earlier, row] })
   })
 }
 
@@ -255,18 +239,14 @@ const followResidentLimits = Effect.fnUntraced(function* (
 })
 
 /** The log without `withPinDelay` and `withWriteHold`, which upkeep does not need. */
-const makeCommitLog = (
-  parts: Parts,
-  barriers: Barriers,
-  logClock: FollowedLog["Service"]["logClock"]
-): CommitLog["Service"] => ({
+const makeCommitLog = (parts: Parts, barriers: Barriers): CommitLog["Service"] => ({
   submit: (command) => submit(parts, command),
   state: parts.tail.state,
   barrier: barriers.barrier,
   ...makeStateLease({ ...parts, barriers }),
-  nowMs: () => logClock.nowMs(),
-  databaseMs: () => logClock.databaseMs(),
-  steadyMs: () => logClock.steadyMs(),
+  nowMs: () => parts.logClock.nowMs(),
+  databaseMs: () => parts.logClock.databaseMs(),
+  steadyMs: () => parts.logClock.steadyMs(),
   onApplied: (listener) => parts.tail.onApplied(listener)
 })
 
@@ -285,17 +265,8 @@ const makeSequencerView = ({ tail, sequencer, failover, ...parts }: Parts): Sequ
 })
 
 /** Runs the sequencer's background work. */
-const upkeep = (
-  parts: Parts,
-  log: CommitLog["Service"],
-  {
-    store,
-    logClock,
-    backPressure
-  }: Pick<FollowedLog["Service"], "store" | "logClock"> & { readonly backPressure: SegmentBackPressure },
-  options: SequencedLogOptions
-): Effect.Effect<never> => {
-  const { tail, sequencer, peers, clock } = parts
+const upkeep = (parts: Parts, log: CommitLog["Service"], options: SequencedLogOptions): Effect.Effect<never> => {
+  const { store, logClock, tail, sequencer, peers, clock, backPressure } = parts
   const indexFlusher = makeIndexFlusher({
     store,
     state: () => tail.state,
@@ -341,7 +312,7 @@ const upkeep = (
     runUntilDefect({ work: Effect.ignore(tail.checkLosses), pauseMs: logLimits.lossCheckMs }),
     Effect.andThen(format, Effect.never)
   ]
-  return Effect.andThen(noteEpoch(parts, store), Effect.raceAllFirst(loops))
+  return Effect.andThen(noteEpoch(parts), Effect.raceAllFirst(loops))
 }
 
 const submit = <C extends SubmittableCommand>(
@@ -377,9 +348,7 @@ const offerUntilTaken = Effect.fnUntraced(function* <C extends Command>(sequence
       const submission = sequencer.offer(command, (ended) => resume(Effect.succeed(ended)), { isSendersOnly: true })
       return Effect.sync(() => submission.withdraw())
     })
-    if (outcome.kind === "result") return outcome.result as ResultOf<C>
-    if (outcome.kind === "failed") return yield* Effect.fail(outcome.error)
-    if (outcome.kind === "defect") return yield* Effect.die(outcome.defect)
+    if (outcome.kind !== "refused") return yield* effectOf<ResultOf<C>>(outcome)
     if (outcome.why === "not-sequencer") return yield* Effect.fail(unavailable("indefinite", new Error(outcome.why)))
     yield* backoff(attempt)
   }
@@ -403,7 +372,7 @@ const makeLogServer = (parts: Parts, tasks: TaskServer): LogServer["Service"] =>
 })
 
 /** Records the current sequencer in the `shards` table, for operators to read. */
-const noteEpoch = ({ tail, peers }: Parts, store: FollowedLog["Service"]["store"]): Effect.Effect<void> => {
+const noteEpoch = ({ store, tail, peers }: Parts): Effect.Effect<void> => {
   const attempt = Effect.gen(function* () {
     const { shard, epoch } = tail.state
     const notes = yield* store.shardNotes
@@ -425,8 +394,6 @@ const whileActing = Effect.fnUntraced(function* ({ tail, sequencer }: Parts, wor
     yield* Effect.sleep(logLimits.failoverCheckMs)
   }
 })
-
-type Submit = CommitLog["Service"]["submit"]
 
 /** Refuses commands during a write hold (core/ports/write-hold.ts), so that no change is acknowledged. */
 const withWriteHold =

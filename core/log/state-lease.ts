@@ -8,8 +8,8 @@ import { type Clock, Effect } from "effect"
 import { makeLeaseClock } from "#core/runtime/lease-clock.ts"
 import { pinnedRegionOf } from "#core/model/topic-placement.ts"
 import { monotonicMsOf } from "#core/runtime/monotonic.ts"
-import { type CommitLog, type CommitLogError } from "./commit-log.ts"
-import { awaitNewEntry, type Barriers } from "./entry-barriers.ts"
+import { type CommitLog, type Submit } from "./commit-log.ts"
+import { awaitNewEntry, type Barrier, type Barriers } from "./entry-barriers.ts"
 import { logLimits } from "./limits.ts"
 import { type Submitter } from "./sequencer/submitter.ts"
 import { type LogTail } from "./tail/log-tail.ts"
@@ -17,19 +17,14 @@ import { type SubmittableCommand } from "./format/command.ts"
 import { type LogState } from "./state/log-state.ts"
 import { type Configs } from "./format/resource.ts"
 
-type Barrier = Effect.Effect<void, CommitLogError>
-
 interface Parts {
   readonly barriers: Pick<Barriers, "ownBarrier">
   readonly submitter: Pick<Submitter, "submit">
   readonly clock: Clock.Clock
 }
 
-export const makeStateLease = ({
-  barriers,
-  submitter,
-  clock
-}: Parts): Pick<CommitLog["Service"], "ownBarrier" | "lease"> => {
+export const makeStateLease = (parts: Parts): Pick<CommitLog["Service"], "ownBarrier" | "lease"> => {
+  const { barriers, submitter, clock } = parts
   const nowMs = makeLeaseClock(clock)
   let endMs = Number.NEGATIVE_INFINITY
   const extending = (barrier: Barrier): Barrier =>
@@ -41,8 +36,6 @@ export const makeStateLease = ({
   const fallback = Effect.delay(extending(awaitNewEntry(submitter)), logLimits.stateLeaseFallbackMs)
   return { ownBarrier, lease: { isValid: () => nowMs() < endMs, renew: Effect.race(ownBarrier, fallback) } }
 }
-
-type Submit = CommitLog["Service"]["submit"]
 
 /**
  * Delays a command that pins a topic until no agent can mistake that topic for a deleted one of the same name

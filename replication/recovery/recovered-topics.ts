@@ -5,7 +5,6 @@
 import { Effect } from "effect"
 import { chunksOf } from "effect/Array"
 import { isMirrored } from "#core/log/features/ownership/topic-ownership.ts"
-import { type CreatePartitions, type CreateTopic } from "#core/log/features/topics/topic-rules.ts"
 import { logLimits } from "#core/log/limits.ts"
 import { type MutableLogState, type TopicState } from "#core/log/state/log-state.ts"
 import { isInternalTopic } from "#core/model/internal-topics.ts"
@@ -16,6 +15,7 @@ import { parseUuid, type Uuid } from "#core/model/uuid.ts"
 import { type FoundCommit } from "./found-commit.ts"
 import { buildSkip } from "./precautions.ts"
 import { type SalvageError, type SalvageParts } from "./salvage-parts.ts"
+import { type CreatePartitions, type CreateTopic } from "#core/log/features/topics/format.ts"
 
 type TopicNames = SalvageParts["topicNames"]
 

@@ -13,9 +13,9 @@ import { type MutableLogState } from "#core/log/state/log-state.ts"
 import { type GroupRecord } from "#core/log/features/groups/group-log.ts"
 import { copyOfProducerState } from "#core/log/state/producer-states.ts"
 import { type PartitionLog } from "#core/log/state/partition-log.ts"
-import { rewritesField } from "#core/log/features/rewrites/feature.ts"
 import { rewrittenRangesField } from "#core/log/state/generations.ts"
-import { transactionalProducerField } from "#core/log/features/transactions/feature.ts"
+import { rewritesField } from "#core/log/features/rewrites/rewrites.ts"
+import { transactionalProducerField } from "#core/log/features/transactions/transaction-table.ts"
 
 /** SHA-256 in hex. */
 export const digest = (state: MutableLogState): string => {

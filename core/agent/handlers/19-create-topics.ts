@@ -39,7 +39,7 @@ import { missingRestrictions, restrictionsText } from "#core/model/restrictions.
 import { type NewTopicConfigs, newTopicConfigsOf, submitCreation } from "../topics/new-topic.ts"
 import { topicChangeProblem } from "../topics/placement-check.ts"
 import { type NameRefusal } from "../topics/name-guard.ts"
-import { type CreateTopic } from "#core/log/features/topics/topic-rules.ts"
+import { type CreateTopic } from "#core/log/features/topics/format.ts"
 
 type RequestedTopic = RequestOf<typeof CreateTopics>["topics"][number]
 type TopicResult = ResponseInput<typeof CreateTopics>["topics"][number]

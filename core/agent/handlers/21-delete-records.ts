@@ -26,7 +26,7 @@ import { ERROR_UNCONFIRMED, errorOfCommand } from "#core/log/kafka-error.ts"
 import { type Certainty, confirmState, findPartitionByName } from "#core/server/topic-lookup.ts"
 import { topicResource } from "#core/security/rules/acl.ts"
 import { auditItems } from "#core/security/authorization/change-audit.ts"
-import { type DeleteRecordsResult, type LogStart } from "#core/log/features/topics/topic-rules.ts"
+import { type DeleteRecordsResult, type LogStart } from "#core/log/features/topics/format.ts"
 
 const HIGH_WATERMARK = -1
 

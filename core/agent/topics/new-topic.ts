@@ -3,11 +3,11 @@ import { Effect } from "effect"
 import { withDefaultPlacement } from "#core/config/placement-config.ts"
 import { type CommitLog, type CommitLogError } from "#core/log/commit-log.ts"
 import { reservationResource, restrictionsOfName } from "#core/log/features/ownership/reserved-names.ts"
-import { type CreateTopic, type CreateTopicResult } from "#core/log/features/topics/topic-rules.ts"
 import { ALL_BROKERS } from "#core/log/format/resource.ts"
 import { type LogState } from "#core/log/state/log-state.ts"
 import { type Precondition, submitWhile } from "#core/log/submit-while.ts"
 import { missingRestrictions } from "#core/model/restrictions.ts"
+import { type CreateTopic, type CreateTopicResult } from "#core/log/features/topics/format.ts"
 
 type Configs = ReadonlyMap<string, string>
 

@@ -3,11 +3,11 @@ import { Effect } from "effect"
 import { type CommitLogError } from "#core/log/commit-log.ts"
 import { type ShareVerdict } from "#core/log/features/shares/format.ts"
 import { shareLogLimits } from "#core/log/features/shares/limits.ts"
-import { type Verdict } from "#core/log/format/field.ts"
 import { errorOfGroupCommand, outcomeOfCommand } from "#core/log/kafka-error.ts"
 import { MiB } from "#core/model/byte-units.ts"
 import { DONE, errorCodes, type Outcome, refusal } from "#core/protocol/error-codes.ts"
 import { shareLimits } from "./limits.ts"
+import { type Verdict } from "#core/log/format/kinds.ts"
 
 const { groupsMax, partitionsMax, groupsBytesMax } = shareLogLimits
 

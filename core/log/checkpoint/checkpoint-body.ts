@@ -65,10 +65,11 @@ import { type KeptTopic, readDeletion, writeDeletion } from "../state/kept-topic
 import { type TopicLog } from "../state/topic-log.ts"
 import { NO_REWRITTEN_RANGES, rewrittenRangesField } from "../state/generations.ts"
 import { holderField, type StateScalars } from "../state/base-state.ts"
-import { type NewTopic } from "../state/topic-state.ts"
-import { list, number, optional, pair, record, text, uuid } from "../format/field.ts"
+import { createdField, type NewTopic } from "../state/topic-state.ts"
+import { list, number, optional, pair, record, uuid } from "../format/field.ts"
 import { configsField, resourceField } from "../format/resource.ts"
 import { readProducers, readTransactions, writeProducers, writeTransactions } from "./partition-codec.ts"
+import { makeSliceCounter } from "#core/log/slice-counter.ts"
 
 const FLAG_RUNS = 1
 const FLAG_PRODUCERS = 2
@@ -179,7 +180,7 @@ const writeTopics = function* (
   { parts, scalars: { timeMs, producerTimeMs } }: StateCapture
 ): Generator<void, void> {
   const runWriter = new RunWriter(writer)
-  let items = 0
+  const endsSlice = makeSliceCounter(SLICE_ITEMS)
   writer.varint(topics.length)
   for (const topic of topics) {
     const { created, partitions } = parts.take(topic)
@@ -194,10 +195,7 @@ const writeTopics = function* (
       }
       if (partition.producers !== undefined) writeProducers(writer, partition, { timeMs, producerTimeMs })
       if (partition.transactions !== undefined) writeTransactions(writer, partition.transactions)
-      items += itemsOf(partition)
-      if (items < SLICE_ITEMS) continue
-      items = 0
-      yield
+      if (endsSlice(itemsOf(partition))) yield
     }
   }
 }
@@ -212,13 +210,7 @@ const marksField = record({
   indexedAtSeq: number("seq of the index flush")
 })
 
-const createdField = record({
-  topicId: uuid("topic id"),
-  name: text("topic name"),
-  createdAtMs: number("topic's creation time"),
-  configs: configsField,
-  partitions: number("partitions")
-})
+const deletedField = list("deleted topics", 17, pair(uuid("deleted topic"), number("seq of the deletion")))
 
 const resourcesField = list("configured resources", 5, pair(resourceField, configsField))
 
@@ -228,11 +220,7 @@ const writeScalars = (writer: EntryWriter, { scalars, deletedTopicIds }: StateCa
   writer.varint(scalars.timeMs)
   writer.varint(scalars.producerTimeMs)
   marksField.write(writer, scalars, new Map())
-  writer.varint(deletedTopicIds.size)
-  for (const [topicId, seq] of deletedTopicIds) {
-    writer.uuid(topicId)
-    writer.varint(seq)
-  }
+  deletedField.write(writer, [...deletedTopicIds], new Map())
 }
 
 /** Writes the fields of a partition that precede its runs. */
@@ -340,14 +328,12 @@ const runsOf = (topic: TopicImage): number =>
  */
 const readDeleted = (
   reader: EntryReader,
-  bounds: { readonly seq: number; readonly indexedSeq: number }
+  bounds: Pick<TopicBounds, "seq" | "indexedSeq">
 ): ReadonlyMap<Uuid, number> => {
   const deleted = new Map<Uuid, number>()
   let seqBefore = 1
   let forgettable = 0
-  for (let left = reader.count("deleted topics", 17); left > 0; left -= 1) {
-    const topicId = reader.uuid("deleted topic")
-    const seq = reader.varint("seq of the deletion")
+  for (const [topicId, seq] of deletedField.read(reader, [])) {
     const isInOrder = seq >= seqBefore && seq <= bounds.seq
     if (deleted.has(topicId) || !isInOrder) reader.fail(`topic ${topicId} deleted at seq ${seq}, after ${seqBefore}`)
     if (seq <= bounds.indexedSeq) forgettable += 1
@@ -359,12 +345,8 @@ const readDeleted = (
   return deleted
 }
 
-interface TopicBounds {
+interface TopicBounds extends Pick<StateScalars, "seq" | "indexedSeq" | "timeMs" | "producerTimeMs"> {
   readonly version: CheckpointVersion
-  readonly seq: number
-  readonly indexedSeq: number
-  readonly timeMs: number
-  readonly producerTimeMs: number
   /** The ids of the deleted topics and of the topics that have been read so far. */
   readonly topicIds: Set<Uuid>
   readonly partitions: "keep" | "discard"
@@ -380,7 +362,7 @@ const readTopics = function* (
   const { topicIds } = bounds
   const collisionKeys = new Set<string>()
   let nameBefore = ""
-  let items = 0
+  const endsSlice = makeSliceCounter(SLICE_ITEMS)
   for (let left = reader.count("topics", 21); left > 0; left -= 1) {
     const created = createdField.read(reader, [])
     const { topicId, name, partitions: count } = created
@@ -395,10 +377,7 @@ const readTopics = function* (
     for (let index = 0; index < count; index += 1) {
       const partition = yield* readPartition(reader, runReader, bounds)
       if (bounds.partitions === "keep") partitions.push(partition)
-      items += itemsOf(partition)
-      if (items < SLICE_ITEMS) continue
-      items = 0
-      yield
+      if (endsSlice(itemsOf(partition))) yield
     }
     topics.push({ created, partitions })
   }
@@ -426,18 +405,8 @@ const readPartition = function* (
   if (size !== undefined && runBytes > size.writtenBytes)
     reader.fail(`the runs have ${runBytes} bytes, but only ${size.writtenBytes} were written`)
   // The versions that did not count bytes have no size. Only their in-memory runs can be counted.
-  const { logStartOffset = 0, logStartPosition = 0, writtenBytes = runBytes } = size ?? {}
-  return {
-    highWatermark,
-    logStartOffset,
-    logStartPosition,
-    writtenBytes,
-    runs,
-    producers,
-    transactions,
-    trailingMarkers,
-    rewrittenRanges
-  }
+  const bytes = size ?? { logStartOffset: 0, logStartPosition: 0, writtenBytes: runBytes }
+  return { highWatermark, ...bytes, runs, producers, transactions, trailingMarkers, rewrittenRanges }
 }
 
 type PartitionSize = Pick<PartitionImage, "logStartOffset" | "logStartPosition" | "writtenBytes">
@@ -478,10 +447,7 @@ const readRuns = function* (
   return runs
 }
 
-const readRemembered = (
-  reader: EntryReader,
-  seqMax: number
-): { readonly forgottenMs: number; readonly remembered: ReadonlyArray<RememberedSegment> } => {
+const readRemembered = (reader: EntryReader, seqMax: number): Pick<StateImage, "forgottenMs" | "remembered"> => {
   const forgottenMs = reader.varint("forgotten time") - 1
   const count = reader.count("remembered segments", 19)
   if (count > logLimits.segmentsRemembered) reader.fail(`too many remembered segments: ${count}`)

@@ -126,13 +126,9 @@ const whyNotAfter = (state: MutableLogState, image: StateImage): string | undefi
     scalars.formatLevel < state.formatLevel ||
     forgottenMs < state.segments.forgottenMs
   if (isBehind) return `part of it is older than the log state at seq ${state.seq}`
-  const problem = whyNotDeleted(state, image)
-  if (problem !== undefined) return problem
-  for (const topic of storedIn(image)) {
-    const ofTopic = whyNotTopic(state, topic, scalars.formatLevel)
-    if (ofTopic !== undefined) return ofTopic
-  }
-  return undefined
+  let problem = whyNotDeleted(state, image)
+  for (const topic of storedIn(image)) problem ??= whyNotTopic(state, topic, scalars.formatLevel)
+  return problem
 }
 
 const storedIn = ({ topics, kept }: StateImage): ReadonlyArray<TopicImage> => [

@@ -16,7 +16,13 @@ import { type CheckpointVersion } from "./checkpoint-chunks.ts"
 import { SEQUENCE_MAX } from "../format/run.ts"
 import { type StateScalars } from "../state/base-state.ts"
 import { list, number, pair, record } from "../format/field.ts"
-import { type AbortedTransaction, type AbortIndex, AbortList, TransactionLog } from "../state/transaction-log.ts"
+import {
+  type AbortedTransaction,
+  type AbortIndex,
+  AbortList,
+  NO_ABORT_PAGES,
+  TransactionLog
+} from "../state/transaction-log.ts"
 
 export const writeProducers = (
   writer: EntryWriter,
@@ -53,7 +59,7 @@ export const readProducers = (reader: EntryReader, highWatermark: number, bounds
   for (let left = count; left > 0; left -= 1) {
     const producerId = reader.varint("producer id")
     if (producers.get(producerId) !== undefined) reader.fail(`producer ${producerId} occurs twice`)
-    producers.restore(producerId, readProducer(reader, highWatermark, bounds))
+    producers.insert(producerId, readProducer(reader, highWatermark, bounds))
   }
   return producers
 }
@@ -117,8 +123,6 @@ const placesField = record<Omit<AbortIndex, "resident">>({
   sealedStableOffset: number("stable offset of the sealed transactions")
 })
 
-const NO_PLACES = { cleanedOffset: 0, pagedOffset: 0, sealedCount: 0, sealedStableOffset: 0 }
-
 export const writeTransactions = (writer: EntryWriter, { open, aborted, aborts }: TransactionLog): void => {
   openField.write(writer, [...open], new Map())
   writer.varint(aborted.length)
@@ -153,7 +157,7 @@ export const readTransactions = (
     before = lastOffset
     aborted.push({ producerId, firstOffset, lastOffset })
   }
-  const places = version < 8 ? NO_PLACES : placesField.read(reader, [])
+  const places = version < 8 ? NO_ABORT_PAGES : placesField.read(reader, [])
   const { sealedCount, pagedOffset, cleanedOffset, sealedStableOffset } = places
   if (sealedCount > aborted.length || Math.max(pagedOffset, cleanedOffset, sealedStableOffset) > highWatermark) {
     reader.fail("the index of aborted transactions extends beyond its partition")

@@ -6,7 +6,7 @@
  */
 import { type CheckpointVersion } from "../checkpoint/checkpoint-chunks.ts"
 import { type EntryReader, type EntryWriter } from "../format/entry-bytes.ts"
-import { type Dictionary, type Field, type ResultCodec } from "../format/field.ts"
+import { type Dictionary, type Field } from "../format/field.ts"
 import { type BaseOverlay } from "../state/base-overlay.ts"
 import { type BaseState } from "../state/base-state.ts"
 import { type PartitionLog } from "../state/partition-log.ts"
@@ -31,6 +31,7 @@ import { type SnapshotsState } from "./snapshots/snapshots.ts"
 import { type TopicCreated, type TopicDeleted } from "./topics/format.ts"
 import { type TransactionsState, type TransactionTable } from "./transactions/transaction-table.ts"
 import { type ProducerIdsAllocated } from "./producers/producers.ts"
+import { type ResultCodec } from "#core/log/format/kinds.ts"
 
 interface Kinded {
   readonly kind: string
@@ -42,8 +43,8 @@ interface CommandType<Route extends string, Command extends Kinded, Result> {
   readonly result: Result
 }
 
-/** A command that any agent sends to the sequencer. It may be delivered more than once. */
-export type Sent<Command extends Kinded, Result> = CommandType<"sent", Command, Result>
+/** A command that any agent sends to the sequencer, or a union of such. It may be delivered more than once. */
+export type Sent<Command, Result> = Command extends Kinded ? CommandType<"sent", Command, Result> : never
 /** A group coordinator's command. It is decided once, by the sequencer on the same agent and in the same epoch. */
 export type Coordinated<Command extends Kinded & { epoch: number }, Result> = CommandType<
   "coordinated",
@@ -160,7 +161,7 @@ export interface EffectKind<Effect, State, Overlay> {
    * Throws if the effect is inconsistent with the overlay, and makes the changes to the overlay that later checks need.
    * It runs before the entry is appended and before it is applied. It checks invariants, and repeats no decision.
    */
-  readonly check: (overlay: Overlay, effect: Effect, next: Kinded | undefined) => void
+  readonly check?: (overlay: Overlay, effect: Effect, next: Kinded | undefined) => void
   /** Changes the log state, in the same way on every agent. It must not fail, decide, or read a clock. */
   readonly apply: (state: State, effect: Effect, at: Applying) => void
 }

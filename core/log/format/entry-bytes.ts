@@ -69,15 +69,12 @@ export const openSealed = (bytes: Uint8Array, subject: ByteSubject, versions: Re
 
 export class EntryWriter {
   private bytes: Buffer = Buffer.allocUnsafeSlow(512)
-  private length = 0
-
-  get byteLength(): number {
-    return this.length
-  }
+  /** The number of bytes written so far. */
+  byteLength = 0
 
   /** Returns a view of the bytes written so far. The view is valid until the next write. */
   written(): Buffer {
-    return this.bytes.subarray(0, this.length)
+    return this.bytes.subarray(0, this.byteLength)
   }
 
   /** Returns a copy of the bytes, followed by their checksum. */
@@ -89,14 +86,14 @@ export class EntryWriter {
 
   u8(value: number): void {
     this.reserve(1)
-    this.bytes[this.length] = value
-    this.length += 1
+    this.bytes[this.byteLength] = value
+    this.byteLength += 1
   }
 
   u32(value: number): void {
     assert(value >>> 0 === value, "the value must be an unsigned 32-bit number")
     this.reserve(4)
-    this.length = this.bytes.writeUInt32BE(value, this.length)
+    this.byteLength = this.bytes.writeUInt32BE(value, this.byteLength)
   }
 
   varint(value: number): void {
@@ -106,17 +103,17 @@ export class EntryWriter {
     this.reserve(VARINT_BYTES_MAX)
     let rest = value
     while (rest > 0x7fffffff) {
-      this.bytes[this.length] = (rest % 128) | 0x80
-      this.length += 1
+      this.bytes[this.byteLength] = (rest % 128) | 0x80
+      this.byteLength += 1
       rest = Math.floor(rest / 128)
     }
     while (rest > 0x7f) {
-      this.bytes[this.length] = (rest & 0x7f) | 0x80
-      this.length += 1
+      this.bytes[this.byteLength] = (rest & 0x7f) | 0x80
+      this.byteLength += 1
       rest >>>= 7
     }
-    this.bytes[this.length] = rest
-    this.length += 1
+    this.bytes[this.byteLength] = rest
+    this.byteLength += 1
   }
 
   /** Writes a signed number, whose absolute value must be at most 2^52. */
@@ -126,8 +123,8 @@ export class EntryWriter {
 
   uuid(value: Uuid): void {
     this.reserve(UUID_BYTES)
-    assert(this.bytes.write(value, this.length, UUID_BYTES, "hex") === UUID_BYTES, "a UUID must have 32 hex digits")
-    this.length += UUID_BYTES
+    assert(this.bytes.write(value, this.byteLength, UUID_BYTES, "hex") === UUID_BYTES, "a UUID must have 32 hex digits")
+    this.byteLength += UUID_BYTES
   }
 
   string(value: string): void {
@@ -135,23 +132,23 @@ export class EntryWriter {
     const byteLength = Buffer.byteLength(value)
     this.varint(byteLength)
     this.reserve(byteLength)
-    this.bytes.write(value, this.length, "utf8")
-    this.length += byteLength
+    this.bytes.write(value, this.byteLength, "utf8")
+    this.byteLength += byteLength
   }
 
   /** Writes the length, followed by the bytes. */
   bytesOf(value: Uint8Array): void {
     this.varint(value.length)
     this.reserve(value.length)
-    this.bytes.set(value, this.length)
-    this.length += value.length
+    this.bytes.set(value, this.byteLength)
+    this.byteLength += value.length
   }
 
   private reserve(count: number): void {
-    const needed = this.length + count
+    const needed = this.byteLength + count
     if (needed <= this.bytes.length) return
     const grown = Buffer.allocUnsafeSlow(Math.max(needed, this.bytes.length * 2))
-    this.bytes.copy(grown, 0, 0, this.length)
+    this.bytes.copy(grown, 0, 0, this.byteLength)
     this.bytes = grown
   }
 }

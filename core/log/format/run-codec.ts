@@ -24,14 +24,19 @@ import { readBlockOffsets, writeBlockOffsets } from "./batch-bytes.ts"
 import { type EntryReader, type EntryWriter } from "./entry-bytes.ts"
 import { type RunRef, type SegmentRef } from "./run-ref.ts"
 
-const FLAG_APPEND_TIME = 1
-const FLAG_EXCLUDED = 2
-const FLAG_COPIED = 4
+export const FLAG_APPEND_TIME = 1
+export const FLAG_EXCLUDED = 2
+export const FLAG_COPIED = 4
 const FLAGS_KNOWN = FLAG_APPEND_TIME | FLAG_EXCLUDED | FLAG_COPIED
 const UINT32_MAX = 0xffffffff
-const NONE: ReadonlyArray<number> = Object.freeze([])
+export const NOTHING_EXCLUDED: ReadonlyArray<number> = Object.freeze([])
 const NO_BYTES = new Uint8Array(0)
 export const RUN_BYTES_MIN = 10
+
+export const flagsOf = (run: RunRef): number =>
+  (run.timestampType === "append" ? FLAG_APPEND_TIME : 0) |
+  (run.excluded.length > 0 ? FLAG_EXCLUDED : 0) |
+  (run.isCopied === true ? FLAG_COPIED : 0)
 
 interface NumberedSegment {
   readonly segment: SegmentRef
@@ -57,11 +62,7 @@ export class RunWriter {
     writer.varint(run.byteOffset)
     writer.varint(run.byteLength)
     writer.u32(run.crc)
-    writer.u8(
-      (run.timestampType === "append" ? FLAG_APPEND_TIME : 0) |
-        (run.excluded.length > 0 ? FLAG_EXCLUDED : 0) |
-        (run.isCopied === true ? FLAG_COPIED : 0)
-    )
+    writer.u8(flagsOf(run))
     writer.varint(run.nextOffset - run.baseOffset)
     writer.signed(run.maxTimestampMs - run.segment.createdAtMs)
     if (run.excluded.length === 0) return
@@ -144,7 +145,7 @@ export class RunReader {
     if (offsetCount === 0 || !Number.isSafeInteger(nextOffset))
       reader.fail(`invalid offset count ${offsetCount} for a run`)
     const maxTimestampMs = segment.createdAtMs + reader.signed("run's max timestamp")
-    const excluded = (flags & FLAG_EXCLUDED) === 0 ? NONE : this.excluded()
+    const excluded = (flags & FLAG_EXCLUDED) === 0 ? NOTHING_EXCLUDED : this.excluded()
     const run: RunRef = {
       segment,
       byteOffset,

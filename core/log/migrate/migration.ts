@@ -13,7 +13,7 @@
  * - An old agent that was frozen or cut off stops at the entry. The row is never trimmed, so that agent cannot fill its slot.
  */
 import { Effect, Schema } from "effect"
-import { type CommitLogError, unavailable } from "#core/log/commit-log.ts"
+import { type CommitLogError, failAfter } from "#core/log/commit-log.ts"
 import { type LogEffect } from "#core/log/format/effect.ts"
 import { FORMAT_LEVEL_MIN } from "#core/log/format/format-level.ts"
 import { logLimits } from "#core/log/limits.ts"
@@ -55,11 +55,8 @@ export const migrateLog = Effect.fnUntraced(function* (
   // A third longer than the TTL, because a killed agent's last renewal may still have been in flight.
   const waitMs = Math.ceil((membershipTtlMs * 4) / 3)
   yield* logEvent("log.migration_started", { fromLevel, toLevel: FORMAT_LEVEL_MIN, waitMs })
-  yield* Effect.timeoutOrElse(raiseWhenStopped(followed, waitMs), {
-    duration: 2 * waitMs + logLimits.logStartMs,
-    orElse: () =>
-      Effect.fail(unavailable("indefinite", "could not migrate the log: check that the database accepts writes"))
-  })
+  const why = "could not migrate the log: check that the database accepts writes"
+  yield* raiseWhenStopped(followed, waitMs).pipe(failAfter(2 * waitMs + logLimits.logStartMs, why))
   yield* logEvent("log.migrated", { fromLevel, formatLevel: state.formatLevel })
 })
 

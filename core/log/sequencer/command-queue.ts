@@ -262,9 +262,7 @@ export class SegmentBackPressure {
       if (this.isClosed) {
         const forMs = failure.failed(nowMs)
         const facts = { shard, residentRuns, residentRunsRefuse: this.refuseAbove(), forMs }
-        if (forMs !== undefined) {
-          yield* logEvent("produce.blocked", facts)
-        }
+        if (forMs !== undefined) yield* logEvent("produce.blocked", facts)
       } else {
         const afterMs = failure.ended(nowMs)
         if (afterMs !== undefined) yield* logEvent("produce.unblocked", { shard, residentRuns, afterMs })

@@ -8,7 +8,7 @@
  * responses that it is not acting, so that it is replaced. If the database rejects its membership renewals, its
  * membership expires, and it is replaced even if it still sends heartbeats.
  */
-import { type Clock, Effect, Exit, Random } from "effect"
+import { Effect, Exit, Random } from "effect"
 import { BoundedMap } from "#core/model/collections/bounded-map.ts"
 import { limits } from "#core/model/limits.ts"
 import { logLimits } from "#core/log/limits.ts"
@@ -17,7 +17,7 @@ import { withinStopTime } from "#core/runtime/stop-deadline.ts"
 import { FORMAT_LEVEL } from "#core/log/format/format-level.ts"
 import { type Broadcaster } from "./broadcaster.ts"
 import { isHistoryIntact } from "#core/log/tail/history-guard.ts"
-import { type LogMember, LogPeerError, type LogPeers, type Pong } from "#core/log/log-peers.ts"
+import { type LogMember, LogPeerError, type Pong } from "#core/log/log-peers.ts"
 import { type LogTail } from "#core/log/tail/log-tail.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
 import {
@@ -37,19 +37,14 @@ import {
   takeoverRankOf
 } from "./failover.ts"
 import { agentRankOf, maySequence } from "./region-preference.ts"
-import { type Sequencer } from "./sequencer.ts"
-import { type Submitter } from "./submitter.ts"
+import { type Submitter, type SubmitterParts } from "./submitter.ts"
 import { type EpochHolder } from "#core/log/state/base-state.ts"
 
 const MISSED_PINGS_MAX = 1_024
 
-interface Parts {
-  readonly tail: LogTail
-  readonly sequencer: Sequencer
+interface Parts extends SubmitterParts {
   readonly submitter: Submitter
   readonly broadcaster: Broadcaster
-  readonly peers: LogPeers["Service"]
-  readonly clock: Clock.Clock
   /** Starts the effect in the background. */
   readonly fork: (effect: Effect.Effect<void>) => void
 }
@@ -126,14 +121,12 @@ export const makeFailoverWatch = (parts: Parts) => {
       isActing: isProgressing(state),
       formatLevel: FORMAT_LEVEL
     }),
-    // The takeover that has just happened does not count.
     /** Returns how long a new sequencer postpones work that can wait, because the agents seem to be overloaded. */
-    settlingMs: () =>
-      Math.max(
-        0,
-        (patienceOf(state) + logLimits.sequencerSilentMs) / logLimits.sequencerSilentFactor -
-          logLimits.sequencerSilentMs
-      ),
+    settlingMs: () => {
+      const { sequencerSilentMs, sequencerSilentFactor } = logLimits
+      // The takeover that has just happened does not count.
+      return Math.max(0, (patienceOf(state) + sequencerSilentMs) / sequencerSilentFactor - sequencerSilentMs)
+    },
     /** Postpones non-urgent handovers while `isBusy` returns true (see `SequencerView`). */
     postponeMovesWhile: (isBusy: () => boolean) => state.quiet.register(isBusy),
     /** Sends heartbeats to all agents while this agent is the sequencer and is making progress. */
@@ -357,15 +350,10 @@ const successorsOf = ({ peers, broadcaster, lost }: State): Successors => ({
 })
 
 const handOver = Effect.fnUntraced(function* (state: State, successor: EpochHolder) {
-  const { tail, sequencer } = state
   state.successorSession = successor.session
-  const begun = yield* sequencer.beginEpoch(successor)
-  if (begun === "not-begun") return
-  yield* logEvent("sequencer.handed_over", {
-    shard: tail.state.shard,
-    epoch: tail.state.epoch,
-    to: successor.name
-  })
+  if ((yield* state.sequencer.beginEpoch(successor)) === "not-begun") return
+  const { shard, epoch } = state.tail.state
+  yield* logEvent("sequencer.handed_over", { shard, epoch, to: successor.name })
 })
 
 /** Waits while groups are rebalancing, because a handover moves the coordinator and would restart their rebalances. */

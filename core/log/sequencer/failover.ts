@@ -100,7 +100,11 @@ export interface Successors {
   readonly lost: Pick<LostEpochs, "hasLostAgain" | "homeAfterMs">
 }
 
-const holderOf = ({ name, session, region }: LogMember): EpochHolder => ({ name, session, region })
+/** Returns the first candidate with the lowest rank. */
+const bestOf = (candidates: ReadonlyArray<LogMember>, rank: (member: LogMember) => number): EpochHolder | undefined => {
+  const [best] = candidates.toSorted((left, right) => rank(left) - rank(right))
+  return best && { name: best.name, session: best.session, region: best.region }
+}
 
 /**
  * Returns the agent to which a healthy sequencer should hand over. The successor must have a better rank, must be
@@ -113,36 +117,27 @@ export const preferredSuccessor = (
   { nowMs, epochSinceMs }: { readonly nowMs: number; readonly epochSinceMs: number }
 ): EpochHolder | undefined => {
   const rank = (member: LogMember): number => agentRankOf(preference, member)
-  const [successor] = members
-    .filter((member) => maySequence(preference, member))
-    .filter((member) => {
-      const sinceMs = Math.max(presence.get(member.session) ?? nowMs, epochSinceMs)
-      return rank(member) < rank(self) && nowMs - sinceMs >= lost.homeAfterMs(member.session) && isResponsive(member)
-    })
-    .toSorted((left, right) => rank(left) - rank(right))
-  return successor === undefined ? undefined : holderOf(successor)
+  const isDue = (member: LogMember): boolean => {
+    const sinceMs = Math.max(presence.get(member.session) ?? nowMs, epochSinceMs)
+    return rank(member) < rank(self) && nowMs - sinceMs >= lost.homeAfterMs(member.session) && isResponsive(member)
+  }
+  const candidates = members.filter((member) => maySequence(preference, member) && isDue(member))
+  return bestOf(candidates, rank)
 }
 
 /**
  * Returns the agent to which a stopping sequencer should hand over. It prefers responsive agents, then agents that have
  * not repeatedly lost their epoch, then agents with a better rank, and then agents in the sequencer's own region.
  */
-export const successorOnLeaving = ({
-  self,
-  members,
-  isResponsive,
-  preference,
-  lost
-}: Successors): EpochHolder | undefined => {
+export const successorOnLeaving = (successors: Successors): EpochHolder | undefined => {
+  const { self, members, isResponsive, preference, lost } = successors
   const rank = (member: LogMember): number =>
     (isResponsive(member) ? 0 : 24) +
     (lost.hasLostAgain(member.session) ? 12 : 0) +
     2 * agentRankOf(preference, member) +
     (member.region === self.region ? 0 : 1)
-  const [successor] = members
-    .filter((member) => member.session !== self.session && maySequence(preference, member))
-    .toSorted((left, right) => rank(left) - rank(right))
-  return successor === undefined ? undefined : holderOf(successor)
+  const candidates = members.filter((member) => member.session !== self.session && maySequence(preference, member))
+  return bestOf(candidates, rank)
 }
 
 /** The maximum number of takeovers that are tracked. Far fewer already cause the longest wait. */
@@ -195,10 +190,8 @@ export class RecentTakeovers {
         (session ?? each.session) === each.session && nowMs - each.listedMs < logLimits.deposedUnlistedMs
       if (isRunning && each.session !== exceptSession && nowMs - each.atMs < logLimits.takeoversRememberedMs) count += 1
     }
-    return Math.max(
-      0,
-      Math.min(sequencerSilentMs * sequencerSilentFactor ** count, sequencerSilentMaxMs) - sequencerSilentMs
-    )
+    const silentMs = Math.min(sequencerSilentMs * sequencerSilentFactor ** count, sequencerSilentMaxMs)
+    return Math.max(0, silentMs - sequencerSilentMs)
   }
 }
 

@@ -3,23 +3,20 @@
  *
  * Invariant: once a command has been refused or has failed, no later command of its stream is offered.
  */
-import { type Clock, Effect } from "effect"
+import { Effect } from "effect"
 import { decodeCommand, encodeResult } from "#core/log/format/command-bytes.ts"
 import { type SentCommand } from "#core/log/format/command.ts"
 import { type IncomingStream, type SubmitReply, type SubmittedCommand } from "#core/log/log-peers.ts"
-import { type LogTail } from "#core/log/tail/log-tail.ts"
 import { monotonicMsOf } from "#core/runtime/monotonic.ts"
 import { type Broadcaster } from "./broadcaster.ts"
 import { type Outcome } from "./command-queue.ts"
 import { type HeldCommands } from "./held-commands.ts"
 import { type Sequencer } from "./sequencer.ts"
+import { type SubmitterParts } from "./submitter.ts"
 
-interface Parts {
-  readonly tail: LogTail
-  readonly sequencer: Sequencer
+interface Parts extends SubmitterParts {
   readonly broadcaster: Broadcaster
   readonly held: HeldCommands
-  readonly clock: Clock.Clock
 }
 
 const BEHIND_REFUSED: SubmitReply = { kind: "refused", why: "an earlier command was refused" }

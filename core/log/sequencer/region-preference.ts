@@ -37,11 +37,8 @@ export const rankOf = (preference: RegionPreference, region: string): number => 
 
 export const lastRankOf = (preference: RegionPreference): number => preferredRegionsOf(preference).length
 
-const preferredRegionsOf = ({
-  homeRegion,
-  secondaryRegion,
-  primaryRegion
-}: RegionPreference): ReadonlyArray<string> => {
+const preferredRegionsOf = (preference: RegionPreference): ReadonlyArray<string> => {
+  const { homeRegion, secondaryRegion, primaryRegion } = preference
   const primary = primaryRegion?.() ?? homeRegion
   if (primary !== homeRegion) return [primary, homeRegion]
   return secondaryRegion === undefined ? [homeRegion] : [homeRegion, secondaryRegion]

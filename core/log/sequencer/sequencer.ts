@@ -16,7 +16,7 @@
  *   last row holds the row that started the next epoch, and such rows are never trimmed. The rows that direct-log.ts
  *   may insert between those two rows are never trimmed either.
  */
-import { type Clock, Deferred, Effect, Latch, Result } from "effect"
+import { Deferred, Effect, Latch, Result } from "effect"
 import { type EpochMarker } from "#core/ports/epoch-marker.ts"
 import { type LogRow } from "#core/ports/metadata-store.ts"
 import { PersistentFailure } from "#core/telemetry/log-limiter.ts"
@@ -27,12 +27,13 @@ import { type Command } from "#core/log/format/command.ts"
 import { type CommandQueue, type OfferOptions, type Outcome, Submission } from "./command-queue.ts"
 import { type CommitLogError } from "#core/log/commit-log.ts"
 import { type LogTail } from "#core/log/tail/log-tail.ts"
-import { type LogClock } from "#core/log/tail/log-clock.ts"
 import { backoff } from "#core/log/retry.ts"
-import { type SlotOutcome, type SlotWriter } from "#core/log/tail/slot-writer.ts"
+import { type SlotOutcome } from "#core/log/tail/slot-writer.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
 import { Pipeline, type PipelineOptions } from "./pipeline.ts"
 import { type EpochHolder } from "#core/log/state/base-state.ts"
+
+type Parts = PipelineOptions & { readonly self: EpochHolder; readonly marker: EpochMarker }
 
 interface EpochRequest {
   readonly holder: EpochHolder
@@ -43,10 +44,8 @@ const NOT_SEQUENCER: Outcome = { kind: "refused", why: "not-sequencer" }
 
 export class Sequencer {
   readonly self: EpochHolder
-  private readonly clock: Clock.Clock
-  private readonly logClock: LogClock
+  private readonly parts: Parts
   private readonly tail: LogTail
-  private readonly writer: SlotWriter
   private readonly queue: CommandQueue
   private readonly pipeline: Pipeline
   private readonly work = Latch.makeUnsafe()
@@ -57,25 +56,21 @@ export class Sequencer {
    */
   private unverifiedEpoch: number | undefined
   private unverifiedRow: LogRow | undefined
-  private readonly marker: EpochMarker
   /** True from the start of an epoch that needs a marker until this agent has written it. */
   private isUnmarked: boolean
   /** Opens when an epoch begins or the log ends. */
   private readonly superseded = Latch.makeUnsafe()
   private readonly health = new AppendHealth()
   private readonly beginFailure = new PersistentFailure()
-  private readonly appendedListeners: Array<(rows: ReadonlyArray<LogRow>) => void> = []
+  private readonly appendedListeners: Array<(row: LogRow) => void> = []
   private readonly changeListeners = new Set<() => void>()
 
-  constructor(parts: PipelineOptions & { readonly self: EpochHolder; readonly marker: EpochMarker }) {
+  constructor(parts: Parts) {
     this.self = parts.self
-    this.clock = parts.clock
-    this.logClock = parts.logClock
+    this.parts = parts
     this.tail = parts.tail
-    this.writer = parts.writer
     this.queue = parts.queue
-    this.marker = parts.marker
-    this.isUnmarked = this.marker.isRequired()
+    this.isUnmarked = parts.marker.isRequired()
     this.pipeline = new Pipeline({
       ...parts,
       health: this.health,
@@ -84,7 +79,7 @@ export class Sequencer {
     })
     this.tail.onEnded((error) => this.endAll(error))
     this.tail.onEpoch(() => {
-      this.isUnmarked = this.marker.isRequired()
+      this.isUnmarked = parts.marker.isRequired()
       this.health.forget()
       this.superseded.openUnsafe()
       this.work.openUnsafe()
@@ -124,7 +119,7 @@ export class Sequencer {
   }
 
   private get nowMs(): number {
-    return monotonicMsOf(this.clock)
+    return monotonicMsOf(this.parts.clock)
   }
 
   get waiting(): number {
@@ -132,14 +127,11 @@ export class Sequencer {
   }
 
   /** Calls the listener with each row that this agent has appended and applied. */
-  onAppended(listener: (rows: ReadonlyArray<LogRow>) => void): void {
+  onAppended(listener: (row: LogRow) => void): void {
     this.appendedListeners.push(listener)
   }
 
-  /**
-   * Calls the listener whenever the epoch, its sequencer, or `isActing` may have changed. Returns a function that
-   * removes the listener.
-   */
+  /** See SequencerView.onChange. */
   onChange(listener: () => void): () => void {
     this.changeListeners.add(listener)
     return () => void this.changeListeners.delete(listener)
@@ -206,9 +198,7 @@ export class Sequencer {
     if (typeof outcome === "object") {
       const forMs = this.beginFailure.failed(this.nowMs)
       const { shard } = this.tail.state
-      if (forMs !== undefined) {
-        yield* logEvent("sequencer.epoch_failed", { shard, forMs, error: outcome.message })
-      }
+      if (forMs !== undefined) yield* logEvent("sequencer.epoch_failed", { shard, forMs, error: outcome.message })
     } else this.beginFailure.ended(this.nowMs)
     this.epochRequest = undefined
     Deferred.doneUnsafe(request.done, Effect.succeed(outcome === "mine" ? "begun" : "not-begun"))
@@ -224,7 +214,7 @@ export class Sequencer {
     const onDoubt = (): void => this.queue.endAll({ kind: "refused", why: "overloaded" })
     const entry = checkedEntry(this.tail.state, [{ kind: "epoch-begun", holder }], epoch)
     this.health.begin(this.nowMs)
-    const { outcome, row } = yield* this.writer.append(entry, { epoch, isKept: true }, onDoubt)
+    const { outcome, row } = yield* this.parts.writer.append(entry, { epoch, isKept: true }, onDoubt)
     if (typeof outcome === "object") this.health.failed(this.nowMs, entry.length, outcome)
     this.health.end()
     if (outcome !== "mine") return outcome
@@ -241,19 +231,15 @@ export class Sequencer {
   private readonly verify = Effect.fnUntraced(function* (this: Sequencer) {
     for (let attempt = 1; this.isHolder && this.tail.ended === undefined; attempt += 1) {
       const { ownBarrier, checkLosses } = this.tail
-      const request = Effect.all([ownBarrier, checkLosses, this.logClock.sample], {
-        concurrency: "unbounded",
-        discard: true
-      })
-      const read = yield* Effect.result(request)
+      const reads = [ownBarrier, checkLosses, this.parts.logClock.sample]
+      const read = yield* Effect.result(Effect.all(reads, { concurrency: "unbounded", discard: true }))
       if (Result.isFailure(read)) yield* backoff(attempt)
       else {
         this.unverifiedEpoch = undefined
         const row = this.unverifiedRow
         this.unverifiedRow = undefined
         if (row !== undefined && this.isHolder) this.emitAppended(row)
-        this.emitChange()
-        return
+        return this.emitChange()
       }
     }
   })
@@ -263,7 +249,7 @@ export class Sequencer {
     const { epoch } = this.tail.state
     const isCurrent = (): boolean => this.tail.state.epoch === epoch
     const untilWritten = Effect.gen({ self: this }, function* () {
-      for (let attempt = 1; isCurrent() && !(yield* this.marker.write); attempt += 1) {
+      for (let attempt = 1; isCurrent() && !(yield* this.parts.marker.write); attempt += 1) {
         this.queue.endAll(NOT_SEQUENCER)
         yield* backoff(attempt)
       }
@@ -280,7 +266,7 @@ export class Sequencer {
   }
 
   private emitAppended(row: LogRow): void {
-    for (const listener of this.appendedListeners) listener([row])
+    for (const listener of this.appendedListeners) listener(row)
   }
 
   private endAll(error: CommitLogError): void {

@@ -34,7 +34,7 @@ import {
 } from "#core/log/format/command.ts"
 import { decodeResult, encodeCommand } from "#core/log/format/command-bytes.ts"
 import { type OrderedStream, type Outcome, type Submission } from "./command-queue.ts"
-import { CommitLogError, unavailable, withOutcome } from "#core/log/commit-log.ts"
+import { CommitLogError, overloaded, unavailable, withOutcome } from "#core/log/commit-log.ts"
 import {
   type LogMember,
   type LogPeerError,
@@ -74,11 +74,6 @@ interface Pending {
   isOver: boolean
 }
 
-interface PendingOfGroup {
-  readonly resume: (outcome: SubmitOutcome) => void
-  readonly deadlineMs: number
-}
-
 /** A command whose result has arrived, but whose entry this agent has not applied yet. */
 interface UnappliedResult {
   readonly pending: Pending
@@ -104,6 +99,13 @@ interface RouteFailure {
   readonly reason: LogPeerError["reason"]
 }
 
+export interface SubmitterParts {
+  readonly tail: LogTail
+  readonly sequencer: Sequencer
+  readonly peers: LogPeers["Service"]
+  readonly clock: Clock.Clock
+}
+
 export class Submitter {
   /** Set after a failed attempt to reach the sequencer, and undefined while it is reachable. */
   routeFailure: RouteFailure | undefined
@@ -116,7 +118,7 @@ export class Submitter {
   private readonly unsent = new Set<Pending>()
   private unapplied: Array<UnappliedResult> = []
   /** The outstanding group commands, oldest first. */
-  private readonly groupCommands = new Map<Submission, PendingOfGroup>()
+  private readonly groupCommands = new Map<Submission, Pick<Pending, "resume" | "deadlineMs">>()
   private stream: Stream | undefined
   private streamEpoch = -1
   /** The number of commands for which a sequencer has returned a result. */
@@ -126,12 +128,7 @@ export class Submitter {
   /** Ends the current stream. */
   private endStream: (() => void) | undefined
 
-  constructor(parts: {
-    readonly tail: LogTail
-    readonly sequencer: Sequencer
-    readonly peers: LogPeers["Service"]
-    readonly clock: Clock.Clock
-  }) {
+  constructor(parts: SubmitterParts) {
     this.tail = parts.tail
     this.sequencer = parts.sequencer
     this.peers = parts.peers
@@ -157,7 +154,7 @@ export class Submitter {
    */
   submit(command: SentCommand, resume: (outcome: SubmitOutcome) => void, copyWriter?: Uuid): () => void {
     if (this.tail.ended !== undefined || this.usage >= 1) {
-      resume({ error: this.tail.ended ?? overloaded() })
+      resume({ error: this.tail.ended ?? tooManyCommands() })
       return () => {}
     }
     const deadlineMs = monotonicMsOf(this.clock) + limits.commandResolveMs
@@ -222,19 +219,10 @@ export class Submitter {
   }
 
   private groupOutcomeOf(command: GroupCommand, outcome: Outcome): SubmitOutcome {
-    switch (outcome.kind) {
-      case "result":
-        return { result: outcome.result }
-      case "failed":
-        return { error: outcome.error }
-      case "defect":
-        return { defect: outcome.defect }
-      case "refused": {
-        const isDeposed = this.tail.state.epoch !== command.epoch || !this.sequencer.isHolder
-        if (isDeposed) return { result: deposedResultFor(command) }
-        return { error: outcome.why === "overloaded" ? overloaded() : notActing() }
-      }
-    }
+    if (outcome.kind !== "refused") return outcome
+    const isDeposed = this.tail.state.epoch !== command.epoch || !this.sequencer.isHolder
+    if (isDeposed) return { result: deposedResultFor(command) }
+    return { error: outcome.why === "overloaded" ? tooManyCommands() : notActing() }
   }
 
   /** Reconsiders the route, because the sequencer may have changed or become reachable. */
@@ -345,9 +333,7 @@ export class Submitter {
       let submission: Submission | undefined
       const resume = (outcome: Outcome): void => {
         if (submission !== undefined) submissions.delete(submission)
-        if (outcome.kind === "refused") drain.stop()
-        else this.take(pending, outcome)
-        drain.ended()
+        this.receive(pending, outcome, drain)
       }
       submission = this.sequencer.offer(this.toSend(pending), resume, { stream, isSendersOnly: submissions.size === 0 })
       if (!submission.isOver) submissions.add(submission)
@@ -372,20 +358,10 @@ export class Submitter {
       drain.began()
       const command = this.toSend(pending)
       const isEarly = pending.copyWriter !== undefined
-      const call = Effect.matchEffect(
-        stream.send({ command: encodeCommand(command), epoch: this.tail.state.epoch, isEarly }),
-        {
-          onFailure: () => Effect.sync(end),
-          onSuccess: (reply) =>
-            Effect.sync(() => {
-              const outcome = outcomeOf(command, reply)
-              if (outcome.kind === "refused") drain.stop()
-              else this.take(pending, outcome)
-              drain.ended()
-            })
-        }
-      )
-      run(call)
+      const replied = stream.send({ command: encodeCommand(command), epoch: this.tail.state.epoch, isEarly })
+      const onSuccess = (reply: SubmitReply) =>
+        Effect.sync(() => this.receive(pending, outcomeOf(command, reply), drain))
+      run(Effect.matchEffect(replied, { onFailure: () => Effect.sync(end), onSuccess }))
     }
     const reportQuorum = (report: QuorumReport): void =>
       void run(Effect.catch(stream.reportQuorum(report), () => Effect.sync(end)))
@@ -398,12 +374,18 @@ export class Submitter {
     return pending.command
   }
 
+  private receive(pending: Pending, outcome: Outcome, drain: Drain): void {
+    if (outcome.kind === "refused") drain.stop()
+    else this.take(pending, outcome)
+    drain.ended()
+  }
+
   private take(pending: Pending, received: Final): void {
     if (!this.forget(pending)) return
     // The sequencer's reply describes only the last delivery of the command, but an earlier one may have taken effect.
     const outcome = pending.sends > 1 ? afterResend(pending.command, received) : received
     if (outcome.kind !== "result") {
-      this.end(pending, outcome.kind === "failed" ? { error: outcome.error } : { defect: outcome.defect })
+      this.end(pending, outcome)
       if (pending.command.kind === "commit-segment") this.failSegments(behindFailed)
       return
     }
@@ -550,10 +532,8 @@ const outcomeOf = (command: SentCommand, reply: SubmitReply): Outcome => {
   }
 }
 
-const overloaded = (): CommitLogError => {
-  const cause = new Error(`${limits.commandsUnresolved} commands are already waiting for a result`)
-  return new CommitLogError({ reason: "Overloaded", outcome: "definite", cause })
-}
+const tooManyCommands = (): CommitLogError =>
+  overloaded(`${limits.commandsUnresolved} commands are already waiting for a result`)
 
 const notActing = (): CommitLogError =>
   unavailable("definite", new Error("this agent has just become the sequencer, and has not verified its epoch yet"))

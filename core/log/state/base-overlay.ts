@@ -28,11 +28,7 @@ class TopicOverlay {
   private readonly committed: TopicLog | undefined
   private readonly partitions = new Map<number, PartitionOverlay>()
 
-  constructor(
-    topic: { readonly topicId: Uuid; readonly name: string },
-    committed: TopicLog | undefined,
-    count: number
-  ) {
+  constructor(topic: Pick<NewTopic, "topicId" | "name">, committed: TopicLog | undefined, count: number) {
     this.topicId = topic.topicId
     this.name = topic.name
     this.committed = committed
@@ -73,7 +69,6 @@ export class BaseOverlay {
    * first use.
    */
   private roomToKeep: { topics: number; partitions: number } | undefined = undefined
-  private readonly createdByName = new Map<string, TopicOverlay>()
   private readonly createdByCollisionKey = new Map<string, TopicOverlay>()
   private readonly configured = new Map<string, Configs>()
 
@@ -117,11 +112,6 @@ export class BaseOverlay {
     return this.kept.get(topicId)
   }
 
-  topicNamed(name: string): TopicOverlay | undefined {
-    const topic = this.applied.topicByName(name)
-    return this.createdByName.get(name) ?? (topic === undefined ? undefined : this.topic(topic.topicId))
-  }
-
   /** Returns the live topic whose name is the same, or differs only in `.` and `_`. */
   topicColliding(name: string): TopicOverlay | undefined {
     const key = collisionKey(name)
@@ -151,7 +141,6 @@ export class BaseOverlay {
   ): void {
     this.configured.set(keyOfResource({ type: "topic", name: topic.topicId }), sortedConfigs(new Map(topic.configs)))
     this.touched.set(topic.topicId, overlay)
-    this.createdByName.set(topic.name, overlay)
     this.createdByCollisionKey.set(collisionKey(topic.name), overlay)
   }
 
@@ -162,9 +151,8 @@ export class BaseOverlay {
 
   deleteTopic(topic: TopicOverlay): void {
     this.touched.set(topic.topicId, undefined)
-    if (this.createdByName.get(topic.name) !== topic) return
-    this.createdByName.delete(topic.name)
-    this.createdByCollisionKey.delete(collisionKey(topic.name))
+    const key = collisionKey(topic.name)
+    if (this.createdByCollisionKey.get(key) === topic) this.createdByCollisionKey.delete(key)
   }
 
   /**

@@ -29,7 +29,8 @@ export const holderField = record({
 })
 export type EpochHolder = ValueOf<typeof holderField>
 
-export interface BaseView {
+/** The scalar fields of a log state, as stored in a checkpoint. */
+export interface StateScalars {
   /** The seq of the last applied entry, or 0 before the first. */
   readonly seq: number
   /** The nonce of the last applied row. */
@@ -42,6 +43,27 @@ export interface BaseView {
   readonly clusterId: Uuid | undefined
   /** The lowest producer id that has not been allocated. */
   readonly nextProducerId: number
+  /** The runs of entries up to this seq are in index pages and no longer in memory. It is 0 before the first flush. */
+  readonly indexedSeq: number
+  /** The seq of the entry that last advanced `indexedSeq`. The next flush to index pages ends at this entry. */
+  readonly indexedAtSeq: number
+  /** The format level, which determines what may be written (format-level.ts). */
+  readonly formatLevel: number
+  /**
+   * The log's time, which is the largest time seen and never decreases. It orders segments, and determines when their
+   * ids are dropped from `segments`.
+   */
+  readonly timeMs: number
+  /** The total number of in-memory runs in all partitions. */
+  readonly residentRuns: number
+  /**
+   * The clock for producer expiry. At format level 1 it equals `timeMs`, which an error in the database's clock can
+   * move ahead. From level 2 on, it advances only by the elapsed time that sequencers measure.
+   */
+  readonly producerTimeMs: number
+}
+
+export interface BaseView extends Omit<StateScalars, "residentRuns" | "producerTimeMs"> {
   /**
    * The segments that were committed within the last `limits.orphanHorizonMs`. Any other segment that was created at or
    * before `forgottenMs` can no longer be committed.
@@ -64,14 +86,6 @@ export interface BaseView {
    */
   readonly storedTopics: () => ReadonlyArray<TopicState>
   readonly storedTopicById: (topicId: Uuid) => TopicState | undefined
-  /** The runs of entries up to this seq are in index pages and no longer in memory. It is 0 before the first flush. */
-  readonly indexedSeq: number
-  /** The seq of the entry that last advanced `indexedSeq`. The next flush to index pages ends at this entry. */
-  readonly indexedAtSeq: number
-  /** The format level, which determines what may be written (format-level.ts). */
-  readonly formatLevel: number
-  /** The log's time, which is the largest append time seen. */
-  readonly timeMs: number
   /** The number of producer states per owner, summed over all partitions. */
   readonly producersByOwner: Omit<Tally<ProducerOwner>, "add">
   /** Returns the configs that are set on the resource itself. The map is empty if it has none or does not exist. */
@@ -83,48 +97,20 @@ export interface BaseView {
   readonly size: StateSize
 }
 
-/** The scalar fields of a log state, as stored in a checkpoint. */
-export type StateScalars = Readonly<
-  Pick<
-    BaseState,
-    | "seq"
-    | "nonce"
-    | "epoch"
-    | "timeMs"
-    | "holder"
-    | "indexedSeq"
-    | "indexedAtSeq"
-    | "residentRuns"
-    | "clusterId"
-    | "nextProducerId"
-    | "formatLevel"
-    | "producerTimeMs"
-  >
->
-
 /** The members outside `BaseView` are for the features, the sequencer, checkpoints and the state digest. */
-export class BaseState implements BaseView {
+export class BaseState implements BaseView, StateScalars {
   readonly shard: number
   seq = 0
   nonce: Uuid = UUID_ZERO
   epoch = 0
-  /**
-   * The largest time seen. It orders segments and determines when their ids are dropped from `segments`. It never
-   * decreases.
-   */
   timeMs = 0
   holder: EpochHolder | undefined = undefined
   indexedSeq = 0
   indexedAtSeq = 0
-  /** The total number of in-memory runs in all partitions. */
   residentRuns = 0
   clusterId: Uuid | undefined = undefined
   nextProducerId = 0
   formatLevel = 1
-  /**
-   * The clock for producer expiry. At format level 1 it equals `timeMs`, which an error in the database's clock can
-   * move ahead. From level 2 on, it advances only by the elapsed time that sequencers measure.
-   */
   producerTimeMs = 0
   producersByOwner = new Tally<ProducerOwner>()
   readonly segments = new RememberedSegments()

@@ -15,7 +15,7 @@
 import { limits } from "#core/model/limits.ts"
 import { assert } from "#core/model/assert.ts"
 import { type Uuid } from "#core/model/uuid.ts"
-import { type Field, list, number, record, signed, type ValueOf } from "../format/field.ts"
+import { list, number, record, signed, type ValueOf } from "../format/field.ts"
 import { type TopicPartition, PARTITION_FIELDS } from "../format/partition.ts"
 
 /** Consecutive whole runs of one partition that are rewritten into one run. */
@@ -32,34 +32,25 @@ export const pieceField = record({
 })
 export type RewritePiece = ValueOf<typeof pieceField>
 
-export interface RewrittenRange {
-  readonly generation: number
-  readonly nextOffset: number
+export const parametersField = list("parameters", 1, signed("parameter"))
+
+const rewrittenRangeField = record({
+  generation: number("generation"),
+  nextOffset: number("rewritten range's next offset"),
   /**
    * The total size of all runs ever written in this generation. The byte positions in the generation's index pages
    * count only the runs of this generation.
    */
-  readonly bytes: number
+  bytes: number("generation's bytes"),
   /** The byte position of `nextOffset` in the partition. */
-  readonly position: number
+  position: number("rewritten range's byte position"),
   /** The parameters of the last plan that extended this range. */
-  readonly parameters: ReadonlyArray<number>
-}
-
-export const parametersField = list("parameters", 1, signed("parameter"))
+  parameters: parametersField
+})
+export type RewrittenRange = ValueOf<typeof rewrittenRangeField>
 
 /** The codec of a partition's rewritten ranges in a checkpoint. */
-export const rewrittenRangesField: Field<ReadonlyArray<RewrittenRange>> = list(
-  "rewritten ranges",
-  5,
-  record({
-    generation: number("generation"),
-    nextOffset: number("rewritten range's next offset"),
-    bytes: number("generation's bytes"),
-    position: number("rewritten range's byte position"),
-    parameters: parametersField
-  })
-)
+export const rewrittenRangesField = list("rewritten ranges", 5, rewrittenRangeField)
 
 interface HasRewrittenRanges {
   readonly rewrittenRanges: ReadonlyArray<RewrittenRange>

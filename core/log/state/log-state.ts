@@ -166,7 +166,7 @@ const checkedEffectsOf = (state: MutableLogState, row: LogRow): ReadonlyArray<Lo
 const decodeAndCheck = (overlay: LogOverlay, row: Pick<LogRow, "entry" | "epoch">): ReadonlyArray<LogEffect> => {
   const effects = decodeEntry(row.entry)
   checkEpoch(overlay.applied, row, effects)
-  effects.forEach((effect, index) => EFFECT_KINDS[effect.kind].check(overlay, effect, effects[index + 1]))
+  effects.forEach((effect, index) => EFFECT_KINDS[effect.kind].check?.(overlay, effect, effects[index + 1]))
   return effects
 }
 

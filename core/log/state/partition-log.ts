@@ -8,11 +8,10 @@
  * while the partition has runs or producers.
  */
 import { assert, AssertionFailed } from "#core/model/assert.ts"
-import { type Tally } from "#core/model/collections/tally.ts"
 import { type ProducerOwner, SOURCE_OWNER } from "#core/security/rules/producer-owner.ts"
 import { expectedSequence, mustAwait, type ProducerClaim } from "./producer-states.ts"
 import { type Issuer, withinTrackingLimit } from "./producer-id-ranges.ts"
-import { ProducerTable } from "./producer-table.ts"
+import { ProducerTable, type Totals } from "./producer-table.ts"
 import { type Captures } from "./captures.ts"
 import { RunTable } from "./run-table.ts"
 import { NO_REWRITTEN_RANGES, type RewritePiece, type RewrittenRange, withSpan } from "./generations.ts"
@@ -21,8 +20,7 @@ import { type RunRef, type SegmentRef } from "../format/run-ref.ts"
 import { type CommittedRun } from "../format/run.ts"
 import { type BatchSummary, type ForwardedBatch, type TransactionStep } from "#core/segment/run-summary.ts"
 import { type PartitionState, type TopicState } from "./topic-state.ts"
-
-const NOTHING_EXCLUDED: ReadonlyArray<number> = []
+import { NOTHING_EXCLUDED } from "#core/log/format/run-codec.ts"
 
 /** The state of the whole log that a partition needs to commit a run. */
 export interface CommitContext {
@@ -31,7 +29,7 @@ export interface CommitContext {
   readonly producerTimeMs: number
   readonly expirationMs: number
   readonly issuer: Issuer
-  readonly totals: Tally<ProducerOwner>
+  readonly totals: Totals
 }
 
 /** A partition at one seq, as plain data. */
@@ -49,54 +47,38 @@ export interface PartitionImage {
 
 type Topic = TopicState & { readonly captures: Captures }
 
-/** Every method that changes the partition must call `beforeChange` first (captures.ts). */
+/** Only the methods of this class may change its fields, and each must call `beforeChange` first (captures.ts). */
 export class PartitionLog implements PartitionState {
   readonly topic: Topic
   readonly partition: number
   rewrittenRanges = NO_REWRITTEN_RANGES
   trailingMarkers = 0
   lastInlineSeq = 0
-  private nextOffset = 0
-  private startOffset = 0
-  private startPosition = 0
-  private endPosition = 0
+  highWatermark = 0
+  logStartOffset = 0
+  logStartPosition = 0
+  writtenBytes = 0
+  producers: ProducerTable | undefined = undefined
+  transactions: TransactionLog | undefined = undefined
   private runs: RunTable | undefined = undefined
-  private known: ProducerTable | undefined = undefined
-  private transactionLog: TransactionLog | undefined = undefined
 
   constructor(topic: Topic, partition: number) {
     this.topic = topic
     this.partition = partition
   }
 
-  get logStartOffset(): number {
-    return this.startOffset
-  }
-
   get sizeBytes(): number {
-    return this.endPosition - this.startPosition
-  }
-
-  get logStartPosition(): number {
-    return this.startPosition
-  }
-
-  get writtenBytes(): number {
-    return this.endPosition
+    return this.writtenBytes - this.logStartPosition
   }
 
   bytePositionOf(offset: number): number {
-    if (offset === this.nextOffset) return this.endPosition
+    if (offset === this.highWatermark) return this.writtenBytes
     const index = this.runIndexOf(offset)
-    return this.endPosition - this.runs!.byteLengthOf(index, this.runCount)
-  }
-
-  get highWatermark(): number {
-    return this.nextOffset
+    return this.writtenBytes - this.runs!.byteLengthOf(index, this.runCount)
   }
 
   get residentOffset(): number {
-    return this.runs === undefined ? this.nextOffset : this.runs.baseOffset
+    return this.runs === undefined ? this.highWatermark : this.runs.baseOffset
   }
 
   get runCount(): number {
@@ -106,14 +88,6 @@ export class PartitionLog implements PartitionState {
   expectedSequence(producerId: number, producerEpoch: number): number | undefined {
     const state = this.producers?.get(producerId)
     return state === undefined ? undefined : expectedSequence(state, producerEpoch)
-  }
-
-  get producers(): ProducerTable | undefined {
-    return this.known
-  }
-
-  get transactions(): TransactionLog | undefined {
-    return this.transactionLog
   }
 
   get lastSeq(): number {
@@ -132,7 +106,7 @@ export class PartitionLog implements PartitionState {
 
   /** Appends the run, and updates the producer states for its accepted batches. */
   commitRun(run: CommittedRun, at: CommitContext): void {
-    assert(run.baseOffset === this.nextOffset, "a run must start where the previous run ends")
+    assert(run.baseOffset === this.highWatermark, "a run must start where the previous run ends")
     this.beforeChange()
     const { segment, producerTimeMs } = at
     const isAppendTime = run.timestampType === "append"
@@ -149,9 +123,9 @@ export class PartitionLog implements PartitionState {
       const batch = run.batches[index]!
       const { producerId, producerEpoch, baseSequence, offsetCount, owner } = batch
       if (!isAppendTime && batch.maxTimestampMs > maxTimestampMs) maxTimestampMs = batch.maxTimestampMs
-      const beginsTransaction = batch.transaction !== undefined && this.transactionLog?.open.has(producerId) !== true
+      const beginsTransaction = batch.transaction !== undefined && this.transactions?.open.has(producerId) !== true
       if (batch.transaction !== undefined) this.applyTransactions([stepOf(batch, nextOffset)])
-      if (batch.transaction?.kind === "marker") this.known?.acceptMarker(batch, producerTimeMs)
+      if (batch.transaction?.kind === "marker") this.producers?.acceptMarker(batch, producerTimeMs)
       else if (producerId >= 0) {
         const accepted = {
           owner,
@@ -188,8 +162,8 @@ export class PartitionLog implements PartitionState {
     this.runs.add(run.copied === undefined ? added : { ...added, isCopied: true })
     if (isInline) this.lastInlineSeq = segment.seq
     if (run.copied !== undefined) this.applyTransactions(run.copied.transactions)
-    this.nextOffset = nextOffset
-    this.endPosition += run.byteLength
+    this.highWatermark = nextOffset
+    this.writtenBytes += run.byteLength
   }
 
   /** Updates the producer states for one of the run's excluded batches. */
@@ -201,7 +175,7 @@ export class PartitionLog implements PartitionState {
     this.producersToChange().expectFirstBatch(batch, at.producerTimeMs, at.totals)
   }
 
-  claimProducer(claim: ProducerClaim, producerTimeMs: number, totals: Tally<ProducerOwner>): void {
+  claimProducer(claim: ProducerClaim, producerTimeMs: number, totals: Totals): void {
     this.beforeChange()
     this.producersToChange().claim(claim, producerTimeMs, totals)
   }
@@ -209,24 +183,24 @@ export class PartitionLog implements PartitionState {
   /** A checkpoint cannot store an append time in the future, which a source with a fast clock would cause. */
   private acceptForwarded(batch: ForwardedBatch, { segment, producerTimeMs, totals, issuer }: CommitContext): void {
     const appendTimeMs = Math.min(batch.appendTimeMs, segment.appendTimeMs)
-    const tracked = withinTrackingLimit(issuer, (key) => this.known?.get(key), totals.of(SOURCE_OWNER), batch)
+    const tracked = withinTrackingLimit(issuer, (key) => this.producers?.get(key), totals.of(SOURCE_OWNER), batch)
     this.producersToChange().acceptForwarded({ ...tracked, appendTimeMs }, producerTimeMs, totals)
   }
 
-  retireProducer(producerId: number, totals: Tally<ProducerOwner>): void {
-    if (this.known?.get(producerId) === undefined) return
+  retireProducer(producerId: number, totals: Totals): void {
+    if (this.producers?.get(producerId) === undefined) return
     this.beforeChange()
-    this.known.retire(producerId, totals)
-    if (this.known.size === 0) this.known = undefined
+    this.producers.retire(producerId, totals)
+    if (this.producers.size === 0) this.producers = undefined
   }
 
   private producersToChange(): ProducerTable {
-    return this.known ?? this.adopt(new ProducerTable())
+    return this.producers ?? this.adopt(new ProducerTable())
   }
 
   private adopt(producers: ProducerTable): ProducerTable {
     producers.partition = this
-    return (this.known = producers)
+    return (this.producers = producers)
   }
 
   /** Gives in-memory runs a new place in storage. See `RunTable.replace`. */
@@ -242,30 +216,32 @@ export class PartitionLog implements PartitionState {
    */
   abortOpenTransactions(): void {
     this.beforeChange()
-    const offset = this.nextOffset - 1
-    const open = [...(this.transactionLog?.open.keys() ?? [])]
+    const offset = this.highWatermark - 1
+    const open = [...(this.transactions?.open.keys() ?? [])]
     this.applyTransactions(open.map((producerId) => ({ kind: "aborted", producerId, offset })))
   }
 
   private applyTransactions(steps: ReadonlyArray<TransactionStep>): void {
     if (steps.length === 0) return
-    this.transactionLog ??= new TransactionLog()
-    for (const step of steps) this.transactionLog.apply(step)
-    if (this.transactionLog.isEmpty) this.transactionLog = undefined
+    this.transactions ??= new TransactionLog()
+    for (const step of steps) this.transactions.apply(step)
+    if (this.transactions.isEmpty) this.transactions = undefined
   }
 
   /** Advances the log start. The byte position is clamped, because an older version may not have counted all bytes. */
   moveLogStart(offset: number, position: number): void {
     assert(
-      offset > this.startOffset && offset <= this.nextOffset,
+      offset > this.logStartOffset && offset <= this.highWatermark,
       "a log start must move forward, and not beyond the high watermark"
     )
     this.beforeChange()
-    this.startOffset = offset
-    this.startPosition =
-      offset === this.nextOffset ? this.endPosition : Math.min(Math.max(position, this.startPosition), this.endPosition)
-    this.transactionLog?.dropBefore(offset)
-    if (this.transactionLog?.isEmpty === true) this.transactionLog = undefined
+    this.logStartOffset = offset
+    this.logStartPosition =
+      offset === this.highWatermark
+        ? this.writtenBytes
+        : Math.min(Math.max(position, this.logStartPosition), this.writtenBytes)
+    this.transactions?.dropBefore(offset)
+    if (this.transactions?.isEmpty === true) this.transactions = undefined
   }
 
   /**
@@ -277,19 +253,19 @@ export class PartitionLog implements PartitionState {
     const outputBytes = bytesOf(runs)
     this.beforeChange()
     this.rewrittenRanges = withSpan(this, { ...span, outputBytes, parameters })
-    if (this.startOffset >= span.nextOffset) return
+    if (this.logStartOffset >= span.nextOffset) return
     const position =
-      this.startOffset < span.baseOffset
-        ? this.startPosition + span.inputBytes - outputBytes
-        : span.position - bytesOf(runs.filter((run) => run.nextOffset > this.startOffset))
-    this.startPosition = Math.min(Math.max(position, 0), this.endPosition)
+      this.logStartOffset < span.baseOffset
+        ? this.logStartPosition + span.inputBytes - outputBytes
+        : span.position - bytesOf(runs.filter((run) => run.nextOffset > this.logStartOffset))
+    this.logStartPosition = Math.min(Math.max(position, 0), this.writtenBytes)
   }
 
   /** Records that compaction has removed all aborted records below the offset. */
   noteCleaned(offset: number): void {
     this.beforeChange()
-    this.transactionLog?.noteCleaned(offset)
-    if (this.transactionLog?.isEmpty === true) this.transactionLog = undefined
+    this.transactions?.noteCleaned(offset)
+    if (this.transactions?.isEmpty === true) this.transactions = undefined
   }
 
   countThrough(seq: number): number {
@@ -308,32 +284,27 @@ export class PartitionLog implements PartitionState {
 
   /** See `TransactionLog.advanceWindow`. */
   advanceAbortWindow(): void {
-    if (this.transactionLog === undefined) return
+    if (this.transactions === undefined) return
     this.beforeChange()
-    this.transactionLog.advanceWindow(this.nextOffset)
+    this.transactions.advanceWindow(this.highWatermark)
   }
 
-  expireProducers(
-    logTimeMs: number,
-    expirationMs: number,
-    totals: Tally<ProducerOwner>,
-    owners?: ReadonlySet<ProducerOwner>
-  ): void {
-    if (this.known === undefined || !this.known.hasIdle(logTimeMs, expirationMs)) return
+  expireProducers(logTimeMs: number, expirationMs: number, totals: Totals, owners?: ReadonlySet<ProducerOwner>): void {
+    if (this.producers === undefined || !this.producers.hasIdle(logTimeMs, expirationMs)) return
     this.beforeChange()
-    this.known.expire(logTimeMs, expirationMs, totals, owners)
-    if (this.known.size === 0) this.known = undefined
+    this.producers.expire(logTimeMs, expirationMs, totals, owners)
+    if (this.producers.size === 0) this.producers = undefined
   }
 
   image(): PartitionImage {
     return {
-      highWatermark: this.nextOffset,
-      logStartOffset: this.startOffset,
-      logStartPosition: this.startPosition,
-      writtenBytes: this.endPosition,
+      highWatermark: this.highWatermark,
+      logStartOffset: this.logStartOffset,
+      logStartPosition: this.logStartPosition,
+      writtenBytes: this.writtenBytes,
       runs: this.runs?.capture(),
-      producers: this.known?.capture(),
-      transactions: this.transactionLog?.capture(),
+      producers: this.producers?.capture(),
+      transactions: this.transactions?.capture(),
       trailingMarkers: this.trailingMarkers,
       rewrittenRanges: this.rewrittenRanges
     }
@@ -345,24 +316,17 @@ export class PartitionLog implements PartitionState {
 
   /** Replaces the state with a later one from a checkpoint. */
   replaceWith(state: PartitionImage): void {
-    assert(state.logStartOffset >= this.startOffset, "a log start must not decrease")
-    assert(state.highWatermark >= this.nextOffset, "a high watermark must not decrease")
+    assert(state.logStartOffset >= this.logStartOffset, "a log start must not decrease")
+    assert(state.highWatermark >= this.highWatermark, "a high watermark must not decrease")
     assert(state.runs === undefined || state.runs.runCount > 0, "an in-memory run table must not be empty")
     assert(
       state.runs === undefined || state.runs.nextOffset === state.highWatermark,
       "runs must end at the high watermark"
     )
     this.beforeChange()
-    this.nextOffset = state.highWatermark
-    this.startOffset = state.logStartOffset
-    this.startPosition = state.logStartPosition
-    this.endPosition = state.writtenBytes
-    this.trailingMarkers = state.trailingMarkers
-    this.runs = state.runs
+    Object.assign(this, state)
     this.lastInlineSeq = this.lastSeq
-    this.rewrittenRanges = state.rewrittenRanges
-    this.known = state.producers && this.adopt(state.producers)
-    this.transactionLog = state.transactions
+    if (state.producers !== undefined) this.adopt(state.producers)
   }
 }
 

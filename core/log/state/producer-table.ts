@@ -41,25 +41,23 @@ interface Index {
   readonly byOwner: Tally<ProducerOwner>
 }
 
-/** Methods with a `totals` parameter also update that tally, which counts the producers in all partitions. */
+/** Counts the producers of each owner in all partitions. The methods that add or remove producers update it. */
+export type Totals = Tally<ProducerOwner>
+
 export class ProducerTable {
   /** The partition that uses this table. The partition sets this field. */
   partition: { readonly transactions: TransactionView | undefined } | undefined = undefined
-  private count = 0
+  size = 0
   private oldest: Producer | undefined = undefined
   private newest: Producer | undefined = undefined
   private index: Index | undefined = undefined
-
-  get size(): number {
-    return this.count
-  }
 
   get(producerId: number): ProducerState | undefined {
     return this.find(producerId)
   }
 
   /** `seenMs` must never decrease. */
-  accept(producerId: number, batch: AcceptedBatch, seenMs: number, totals: Tally<ProducerOwner>): void {
+  accept(producerId: number, batch: AcceptedBatch, seenMs: number, totals: Totals): void {
     const known = this.find(producerId)
     if (known !== undefined) this.touch(known)
     const producer = known ?? this.create(producerId, batch, totals)
@@ -76,7 +74,7 @@ export class ProducerTable {
    * Applies a batch that a mirror's source has accepted. Compaction at the source can leave a gap before it. The
    * producer's earlier batches are then forgotten, because its accepted sequences must be contiguous.
    */
-  acceptForwarded(batch: ForwardedBatch, seenMs: number, totals: Tally<ProducerOwner>): void {
+  acceptForwarded(batch: ForwardedBatch, seenMs: number, totals: Totals): void {
     const known = this.find(batch.producerId)
     if (known !== undefined && known.epoch > batch.producerEpoch) return
     const hasOwnId = batch.owner === SOURCE_OWNER
@@ -89,7 +87,7 @@ export class ProducerTable {
   }
 
   /** Gives a forwarded producer its owner. The mirror may not have copied any of its batches yet. */
-  claim(claim: ProducerClaim, seenMs: number, totals: Tally<ProducerOwner>): void {
+  claim(claim: ProducerClaim, seenMs: number, totals: Totals): void {
     const known = this.find(claim.producerId)
     if (known === undefined) this.create(claim.producerId, claim, totals).seenMs = seenMs
     if (known === undefined || known.owner !== undefined) return
@@ -108,14 +106,14 @@ export class ProducerTable {
   }
 
   /** See `mustAwait`. */
-  expectFirstBatch(batch: BatchSummary, seenMs: number, totals: Tally<ProducerOwner>): void {
+  expectFirstBatch(batch: BatchSummary, seenMs: number, totals: Totals): void {
     const known = this.find(batch.producerId)
     const state = known ?? Object.assign(this.create(batch.producerId, batch, totals), { seenMs })
     awaitBatch(state, batch, known === undefined)
   }
 
   /** Forgets a producer id that will never be used again. */
-  retire(producerId: number, totals: Tally<ProducerOwner>): void {
+  retire(producerId: number, totals: Totals): void {
     const known = this.find(producerId)
     if (known !== undefined) this.forget(known, totals)
   }
@@ -129,19 +127,14 @@ export class ProducerTable {
    * Forgets producers that have been idle for longer than `expirationMs`. If `owners` is given, it forgets only their
    * producers.
    */
-  expire(
-    logTimeMs: number,
-    expirationMs: number,
-    totals: Tally<ProducerOwner>,
-    owners?: ReadonlySet<ProducerOwner>
-  ): void {
+  expire(logTimeMs: number, expirationMs: number, totals: Totals, owners?: ReadonlySet<ProducerOwner>): void {
     for (let each = this.oldest; each !== undefined && logTimeMs - each.seenMs > expirationMs; each = each.newer) {
       if (!this.isInTransaction(each) && (owners === undefined || owners.has(each.owner))) this.forget(each, totals)
     }
   }
 
   /** Adds this partition's producers to `totals`, or subtracts them. */
-  addTo(totals: Tally<ProducerOwner>, sign: 1 | -1): void {
+  addTo(totals: Totals, sign: 1 | -1): void {
     for (let each = this.oldest; each !== undefined; each = each.newer) totals.add(each.owner, sign)
   }
 
@@ -158,13 +151,8 @@ export class ProducerTable {
     return capture
   }
 
-  /** Adds a producer from a checkpoint. Producers must be added in the order of `entries`. */
-  restore(producerId: number, state: ProducerState): void {
-    this.insert(producerId, state)
-  }
-
   private find(producerId: number): Producer | undefined {
-    if (this.count > UNINDEXED_MAX) return this.indexed().byId.get(producerId)
+    if (this.size > UNINDEXED_MAX) return this.indexed().byId.get(producerId)
     let each = this.oldest
     while (each !== undefined && each.producerId !== producerId) each = each.newer
     return each
@@ -186,9 +174,9 @@ export class ProducerTable {
   private create(
     producerId: number,
     { producerEpoch, owner }: Pick<AcceptedBatch, "producerEpoch" | "owner">,
-    totals: Tally<ProducerOwner>
+    totals: Totals
   ): Producer {
-    if (this.count >= logLimits.producersPerPartition) this.evict(totals)
+    if (this.size >= logLimits.producersPerPartition) this.evict(totals)
     totals.add(owner, 1)
     return this.insert(producerId, newProducerState(producerEpoch, owner))
   }
@@ -197,7 +185,7 @@ export class ProducerTable {
    * Evicts the least recently active producer of the owner with the most producers, so a principal that fills a
    * partition loses only its own producers. A producer in a transaction is evicted only if that owner has no other.
    */
-  private evict(totals: Tally<ProducerOwner>): void {
+  private evict(totals: Totals): void {
     const { byOwner } = this.indexed()
     const { largest } = byOwner
     let firstOfOwner: Producer | undefined
@@ -209,7 +197,8 @@ export class ProducerTable {
     this.forget(firstOfOwner!, totals)
   }
 
-  private insert(producerId: number, state: ProducerState): Producer {
+  /** Adds a producer as the most recently active one. A checkpoint must add them in the order of `entries`. */
+  insert(producerId: number, state: ProducerState): Producer {
     const { owner, epoch, seenMs, acceptedCount, batches, firstSequence } = state
     const producer = {
       owner,
@@ -223,18 +212,18 @@ export class ProducerTable {
       newer: undefined
     }
     this.link(producer)
-    this.count += 1
+    this.size += 1
     this.index?.byId.set(producerId, producer)
     this.index?.byOwner.add(owner, 1)
     return producer
   }
 
-  private forget(producer: Producer, totals: Tally<ProducerOwner>): void {
+  private forget(producer: Producer, totals: Totals): void {
     this.unlink(producer)
-    this.count -= 1
+    this.size -= 1
     this.index?.byId.delete(producer.producerId)
     this.index?.byOwner.add(producer.owner, -1)
-    if (this.count <= UNINDEXED_MAX / 2) this.index = undefined
+    if (this.size <= UNINDEXED_MAX / 2) this.index = undefined
     totals.add(producer.owner, -1)
   }
 

@@ -15,6 +15,7 @@
  */
 import { assert, AssertionFailed } from "#core/model/assert.ts"
 import { type RunRef, type SegmentRef } from "../format/run-ref.ts"
+import { FLAG_APPEND_TIME, FLAG_COPIED, FLAG_EXCLUDED, flagsOf, NOTHING_EXCLUDED } from "#core/log/format/run-codec.ts"
 
 /** The distance between rows, and the index of each number in a row. */
 const ROW = 5
@@ -27,10 +28,6 @@ const BYTE_OFFSET = 3
 const CHECKSUM = 4
 
 const FLAGS_UNIT = 2 ** 32
-const FLAG_APPEND_TIME = 1
-const FLAG_EXCLUDED = 2
-const FLAG_COPIED = 4
-const NONE: ReadonlyArray<number> = Object.freeze([])
 
 /** Returns the capacity for a table that has this many runs and is expected to grow. */
 const capacityFor = (runs: number): number => runs + Math.max(4, runs >>> 1)
@@ -41,12 +38,12 @@ const numbersFor = (capacity: number): Float64Array => new Float64Array(capacity
 const segmentsFor = (capacity: number): Array<SegmentRef | undefined> => new Array<SegmentRef | undefined>(capacity)
 
 export class RunTable {
+  runCount = 0
   private numbers: Float64Array
   /** The segment of each row. The length of this array is the table's capacity. */
   private segments: Array<SegmentRef | undefined>
   /** The row of the first run. The earlier rows belonged to runs that have been dropped. */
   private first = 0
-  private count = 0
   /** True if a capture reads the same `numbers`. Rows may then be added, but not moved or overwritten. */
   private isShared = false
   /** The excluded batches of each run, by base offset. There are almost never any. */
@@ -58,28 +55,24 @@ export class RunTable {
     this.segments = segmentsFor(capacity)
   }
 
-  get runCount(): number {
-    return this.count
-  }
-
   /** The number of runs that the table has memory for. */
   get capacity(): number {
     return this.segments.length
   }
 
   get baseOffset(): number {
-    assert(this.count > 0, "an empty table has no base offset")
+    assert(this.runCount > 0, "an empty table has no base offset")
     return this.numbers[this.first * ROW + OFFSET]!
   }
 
   /** The offset after the last run. */
   get nextOffset(): number {
-    return this.numbers[(this.rowOf(this.count - 1) + 1) * ROW + OFFSET]!
+    return this.numbers[(this.rowOf(this.runCount - 1) + 1) * ROW + OFFSET]!
   }
 
   /** The segment of the last run. */
   get lastSegment(): SegmentRef {
-    return this.segments[this.rowOf(this.count - 1)]!
+    return this.segments[this.rowOf(this.runCount - 1)]!
   }
 
   /** Returns the run at an index below `runCount`. */
@@ -98,7 +91,7 @@ export class RunTable {
       nextOffset: numbers[at + ROW + OFFSET]!,
       maxTimestampMs: numbers[at + MAX_TIMESTAMP]!,
       timestampType: (flags & FLAG_APPEND_TIME) === 0 ? "create" : "append",
-      excluded: (flags & FLAG_EXCLUDED) === 0 ? NONE : this.excluded!.get(baseOffset)!
+      excluded: (flags & FLAG_EXCLUDED) === 0 ? NOTHING_EXCLUDED : this.excluded!.get(baseOffset)!
     }
     return (flags & FLAG_COPIED) === 0 ? run : { ...run, isCopied: true }
   }
@@ -113,7 +106,7 @@ export class RunTable {
 
   /** Returns the total size of the runs with indexes in [first, end). */
   byteLengthOf(first: number, end: number): number {
-    if (first < 0 || end > this.count) throw new AssertionFailed(`runs ${first} to ${end} of ${this.count}`)
+    if (first < 0 || end > this.runCount) throw new AssertionFailed(`runs ${first} to ${end} of ${this.runCount}`)
     const { numbers } = this
     return numbers[(this.first + end) * ROW + POSITION]! - numbers[(this.first + first) * ROW + POSITION]!
   }
@@ -125,20 +118,20 @@ export class RunTable {
 
   add(run: RunRef): void {
     assert(run.nextOffset > run.baseOffset, "a run must have records")
-    if (this.count > 0) {
+    if (this.runCount > 0) {
       assert(run.baseOffset === this.nextOffset, "a run must start where the previous run ends")
       assert(run.segment.seq >= this.lastSegment.seq, "runs must be added in commit order")
     }
-    if (this.first + this.count === this.capacity) this.makeRoom()
+    if (this.first + this.runCount === this.capacity) this.makeRoom()
     const { numbers } = this
-    const row = this.first + this.count
+    const row = this.first + this.runCount
     const at = row * ROW
     numbers[at + OFFSET] = run.baseOffset
     numbers[at + ROW + OFFSET] = run.nextOffset
     numbers[at + ROW + POSITION] = numbers[at + POSITION]! + run.byteLength
     this.write(row, run)
     if (run.excluded.length > 0) (this.excluded ??= new Map()).set(run.baseOffset, run.excluded)
-    this.count += 1
+    this.runCount += 1
   }
 
   /**
@@ -146,11 +139,11 @@ export class RunTable {
    * whose offsets and total size it must have.
    */
   replace(runs: ReadonlyArray<RunRef>): void {
-    if (this.isShared) this.reallocate(capacityFor(this.count))
+    if (this.isShared) this.reallocate(capacityFor(this.runCount))
     const start = this.runIndexOf(runs[0]!.baseOffset)
-    const old = Array.from({ length: this.count - start }, (_, index) => this.run(start + index))
-    this.segments.fill(undefined, this.first + start, this.first + this.count)
-    this.count = start
+    const old = Array.from({ length: this.runCount - start }, (_, index) => this.run(start + index))
+    this.segments.fill(undefined, this.first + start, this.first + this.runCount)
+    this.runCount = start
     let next = 0
     let nextOffset = runs[0]!.baseOffset
     for (const run of old) {
@@ -164,42 +157,38 @@ export class RunTable {
 
   /** Drops the first runs. One entry drops runs from every partition, so this method normally copies nothing. */
   dropFirst(runs: number): void {
-    if (runs < 0 || runs > this.count) throw new AssertionFailed(`${runs} of ${this.count} runs`)
+    if (runs < 0 || runs > this.runCount) throw new AssertionFailed(`${runs} of ${this.runCount} runs`)
     if (this.excluded !== undefined) this.forgetExcluded(runs)
     for (let row = this.first; row < this.first + runs; row += 1) this.segments[row] = undefined
     this.first += runs
-    this.count -= runs
+    this.runCount -= runs
     // A table that is refilled at the same rate keeps its memory. An empty table must not share the end of its last run.
-    const isOversized = this.capacity > 4 * capacityFor(this.count)
-    if (isOversized || (this.count === 0 && this.isShared)) this.reallocate(capacityFor(this.count))
+    const isOversized = this.capacity > 4 * capacityFor(this.runCount)
+    if (isOversized || (this.runCount === 0 && this.isShared)) this.reallocate(capacityFor(this.runCount))
   }
 
   /** Returns a copy that later changes of either table do not affect. The two tables share their numbers. */
   capture(): RunTable {
     const capture = new RunTable(0, this.numbers)
     // The copy is full, so it reallocates before it adds a run.
-    capture.segments = this.segments.slice(0, this.first + this.count)
+    capture.segments = this.segments.slice(0, this.first + this.runCount)
     capture.first = this.first
-    capture.count = this.count
+    capture.runCount = this.runCount
     capture.excluded = this.excluded && new Map(this.excluded)
     capture.isShared = this.isShared = true
     return capture
   }
 
   private rowOf(index: number): number {
-    if (!(index >= 0 && index < this.count)) throw new AssertionFailed(`run ${index} of ${this.count}`)
+    if (!(index >= 0 && index < this.runCount)) throw new AssertionFailed(`run ${index} of ${this.runCount}`)
     return this.first + index
   }
 
   private write(row: number, run: RunRef): void {
-    const flags =
-      (run.timestampType === "append" ? FLAG_APPEND_TIME : 0) |
-      (run.excluded.length > 0 ? FLAG_EXCLUDED : 0) |
-      (run.isCopied === true ? FLAG_COPIED : 0)
     this.segments[row] = run.segment
     this.numbers[row * ROW + MAX_TIMESTAMP] = run.maxTimestampMs
     this.numbers[row * ROW + BYTE_OFFSET] = run.byteOffset
-    this.numbers[row * ROW + CHECKSUM] = run.crc + flags * FLAGS_UNIT
+    this.numbers[row * ROW + CHECKSUM] = run.crc + flagsOf(run) * FLAGS_UNIT
   }
 
   /**
@@ -208,7 +197,7 @@ export class RunTable {
    */
   private countWhile(holds: (row: number) => boolean): number {
     let low = 0
-    for (let high = this.count; low < high;) {
+    for (let high = this.runCount; low < high;) {
       const middle = (low + high) >>> 1
       if (holds(this.first + middle)) low = middle + 1
       else high = middle
@@ -224,7 +213,7 @@ export class RunTable {
 
   /** Reuses the rows of dropped runs if there are enough of them, so that a steady load allocates nothing. */
   private makeRoom(): void {
-    const { first, count } = this
+    const { first, runCount: count } = this
     if (this.isShared || first <= count >>> 3) return this.reallocate(capacityFor(count))
     this.numbers.copyWithin(0, first * ROW)
     // `copyWithin` is many times slower on an array.
@@ -233,7 +222,7 @@ export class RunTable {
   }
 
   private reallocate(capacity: number): void {
-    const { numbers, segments, first, count } = this
+    const { numbers, segments, first, runCount: count } = this
     this.numbers = numbersFor(capacity)
     this.numbers.set(numbers.subarray(first * ROW, (first + count) * ROW + POSITION + 1))
     this.segments = segmentsFor(capacity)

@@ -16,52 +16,40 @@ interface TopicLogImage {
   readonly partitions: ReadonlyArray<PartitionLog>
 }
 
-/** One topic in the log state [pure]. */
+/** One topic in the log state [pure]. Only its methods may change its fields, because they call `beforeChange`. */
 export class TopicLog implements TopicState {
   readonly topicId: Uuid
   readonly createdAtMs: number
   readonly captures: Captures
-  private ownName: string
-  private ownConfigs: ReadonlyMap<string, string>
-  private logs: ReadonlyArray<PartitionLog> = []
+  name: string
+  configs: ReadonlyMap<string, string>
+  partitions: ReadonlyArray<PartitionLog> = []
 
   constructor(created: NewTopic, captures: Captures) {
     this.topicId = created.topicId
     this.captures = captures
-    this.ownName = created.name
+    this.name = created.name
     this.createdAtMs = created.createdAtMs
-    this.ownConfigs = configMapOf(created.configs)
-    this.logs = this.partitionsUpTo(created.partitions)
-  }
-
-  get name(): string {
-    return this.ownName
+    this.configs = configMapOf(created.configs)
+    this.partitions = this.partitionsUpTo(created.partitions)
   }
 
   /** The name changes only when a deleted topic is restored. */
   rename(name: string): void {
     this.captures.beforeChange(this)
-    this.ownName = name
-  }
-
-  get configs(): ReadonlyMap<string, string> {
-    return this.ownConfigs
+    this.name = name
   }
 
   configure(configs: Configs): void {
     this.captures.beforeChange(this)
-    this.ownConfigs = configMapOf(configs)
-  }
-
-  get partitions(): ReadonlyArray<PartitionLog> {
-    return this.logs
+    this.configs = configMapOf(configs)
   }
 
   /** Grows the topic to `count` partitions. */
   growTo(count: number): void {
-    if (count === this.logs.length) return
+    if (count === this.partitions.length) return
     this.captures.beforeChange(this)
-    this.logs = this.partitionsUpTo(count)
+    this.partitions = this.partitionsUpTo(count)
   }
 
   image(): TopicLogImage {
@@ -77,6 +65,6 @@ export class TopicLog implements TopicState {
    * than a partition does.
    */
   private partitionsUpTo(count: number): ReadonlyArray<PartitionLog> {
-    return Array.from({ length: count }, (_, index) => this.logs[index] ?? new PartitionLog(this, index))
+    return Array.from({ length: count }, (_, index) => this.partitions[index] ?? new PartitionLog(this, index))
   }
 }

@@ -1,10 +1,11 @@
-/** The read-only views of a topic and its partitions in the log state [pure types]. */
+/** The read-only views of a topic and its partitions in the log state [pure]. */
 import { type RunRef } from "../format/run-ref.ts"
 import { type Uuid } from "#core/model/uuid.ts"
 import { type ProducerTable } from "./producer-table.ts"
 import { type TransactionView } from "./transaction-log.ts"
 import { type RewrittenRange } from "./generations.ts"
-import { type Configs } from "../format/resource.ts"
+import { configsField } from "../format/resource.ts"
+import { number, record, text, uuid, type ValueOf } from "#core/log/format/field.ts"
 
 export interface PartitionState {
   readonly topic: TopicState
@@ -57,13 +58,14 @@ export interface PartitionState {
 }
 
 /** What a topic is created with. */
-export interface NewTopic {
-  readonly topicId: Uuid
-  readonly name: string
-  readonly partitions: number
-  readonly configs: Configs
-  readonly createdAtMs: number
-}
+export const createdField = record({
+  topicId: uuid("topic id"),
+  name: text("topic name"),
+  createdAtMs: number("topic's creation time"),
+  configs: configsField,
+  partitions: number("partitions")
+})
+export type NewTopic = ValueOf<typeof createdField>
 
 export interface TopicState {
   readonly topicId: Uuid
@@ -71,4 +73,10 @@ export interface TopicState {
   readonly createdAtMs: number
   readonly configs: ReadonlyMap<string, string>
   readonly partitions: ReadonlyArray<PartitionState>
+}
+
+/** Returns the first offset of the in-memory runs that were committed after this seq, or else the high watermark. */
+export const firstOffsetAfter = (partition: PartitionState, seq: number): number => {
+  const count = partition.countThrough(seq)
+  return count < partition.runCount ? partition.run(count).baseOffset : partition.highWatermark
 }

@@ -76,6 +76,8 @@ export interface AbortIndex {
   readonly sealedStableOffset: number
 }
 
+export const NO_ABORT_PAGES = { cleanedOffset: 0, pagedOffset: 0, sealedCount: 0, sealedStableOffset: 0 }
+
 export interface TransactionView {
   /** The first offset of each open transaction, by producer id, in offset order. */
   readonly open: ReadonlyMap<number, number>
@@ -111,13 +113,7 @@ export class TransactionLog implements TransactionView {
 
   constructor(open: Iterable<readonly [number, number]> = [], aborts?: AbortIndex) {
     this.open = new Map(open)
-    this.aborts = aborts ?? {
-      cleanedOffset: 0,
-      pagedOffset: 0,
-      resident: new AbortList(),
-      sealedCount: 0,
-      sealedStableOffset: 0
-    }
+    this.aborts = aborts ?? { ...NO_ABORT_PAGES, resident: new AbortList() }
   }
 
   /** The aborted transactions that are in memory. */

@@ -21,13 +21,14 @@ import {
 } from "#core/ports/metadata-store.ts"
 
 type PageList = ReadonlyArray<IndexPage>
+type PageReader = Pick<MetadataCalls, "readIndexPages">
 
 /**
  * Returns one complete list of pages for each range, in the order of the ranges. The caller limits the size of the
  * result with the number of ranges and their `pagesMax`.
  */
 export const readPageRanges = (
-  store: Pick<MetadataCalls, "readIndexPages">,
+  store: PageReader,
   ranges: ReadonlyArray<IndexPageRange>
 ): Effect.Effect<ReadonlyArray<PageList>, MetadataError> =>
   Effect.map(
@@ -37,10 +38,7 @@ export const readPageRanges = (
     (groups) => groups.flat()
   )
 
-const readCompletely = Effect.fnUntraced(function* (
-  store: Pick<MetadataCalls, "readIndexPages">,
-  ranges: ReadonlyArray<IndexPageRange>
-) {
+const readCompletely = Effect.fnUntraced(function* (store: PageReader, ranges: ReadonlyArray<IndexPageRange>) {
   const complete: Array<PageList> = []
   /** The pages that have been read so far of the first incomplete range. */
   let started: PageList = []
@@ -74,7 +72,7 @@ export const writePages = (
 type PageKeys = ReadonlyArray<Pick<IndexPage, "topicId" | "partition" | "baseOffset">>
 
 export const hasPages = Effect.fnUntraced(function* (
-  store: Pick<MetadataCalls, "readIndexPages">,
+  store: PageReader,
   pages: PageKeys
 ): Effect.fn.Return<boolean, MetadataError> {
   const ranges = pages.map(({ topicId, partition, baseOffset }) => {

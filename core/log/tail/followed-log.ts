@@ -47,12 +47,8 @@ const make = Effect.fnUntraced(function* (options: FollowedLogOptions) {
   const store = yield* MetadataStore
   const entropy = yield* Entropy
   const clock = yield* Clock.Clock
-  const tail = new LogTail({
-    store,
-    clock,
-    shard: options.shard,
-    pollIntervalMs: options.pollIntervalMs ?? limits.logPollIntervalMs
-  })
+  const { shard, pollIntervalMs = limits.logPollIntervalMs } = options
+  const tail = new LogTail({ store, clock, shard, pollIntervalMs })
   const writer = new SlotWriter({ store, entropy, tail })
   const logClock = new LogClock({ store, clock, state: tail.state, hasWarmup: options.hasClockWarmup })
   yield* Effect.addFinalizer(() => Effect.sync(() => tail.end(closed())))
@@ -73,10 +69,7 @@ export const guardedLoop = (tail: LogTail, loop: Effect.Effect<void>): Effect.Ef
     })
   )
 
-interface StartParts {
-  readonly tail: LogTail
-  readonly writer: SlotWriter
-  readonly logClock: LogClock
+interface StartParts extends Omit<FollowedLog["Service"], "store"> {
   readonly entropy: Entropy["Service"]
 }
 
@@ -107,10 +100,7 @@ const whileProgressing = <A>({ partial, state }: LogTail, read: Effect.Effect<A,
   return Effect.raceFirst(read, stuck)
 }
 
-const restoreFirst = Effect.fnUntraced(function* ({
-  tail,
-  logClock
-}: StartParts): Effect.fn.Return<void, CommitLogError> {
+const restoreFirst = Effect.fnUntraced(function* ({ tail, logClock }: StartParts) {
   const failure = new PersistentFailure()
   for (let attempt = 1; ; attempt += 1) {
     const restored = yield* Effect.result(Effect.andThen(logClock.sample, tail.restore))

@@ -26,17 +26,15 @@ type Store = MetadataStore["Service"]
 export class PartialCheckpoint {
   /** The number of chunks read from all checkpoints. It is used to detect progress. */
   chunksRead = 0
-  private of = { seq: 0, chunkCount: 0 }
+  private of: CheckpointAddress = { seq: 0, chunkCount: 0 }
   private chunks: Array<Uint8Array> = []
 
   /**
    * Returns the chunks of this checkpoint that have already been read. The caller appends further chunks to the array.
    */
-  chunksOf({ seq, chunkCount }: CheckpointAddress): Array<Uint8Array> {
-    if (!this.isOf({ seq, chunkCount })) {
-      this.of = { seq, chunkCount }
-      this.chunks = []
-    }
+  chunksOf(address: CheckpointAddress): Array<Uint8Array> {
+    if (!this.isOf(address)) this.forget()
+    this.of = address
     return this.chunks
   }
 
@@ -45,40 +43,39 @@ export class PartialCheckpoint {
   }
 
   forget(): void {
-    this.of = { seq: 0, chunkCount: 0 }
     this.chunks = []
   }
 }
 
 type CheckpointAddress = Pick<CheckpointInfo, "seq" | "chunkCount">
 
+interface Source {
+  readonly store: Store
+  readonly shard: number
+  /** The chunks that have been read so far. A caller that retries after a failure passes the same object again. */
+  readonly partial: PartialCheckpoint
+}
+
 type Unusable = "gone" | "damaged" | "lost"
+type Partitions = "keep" | "discard"
 
 interface LoadedCheckpoint extends StateCheckpoint {
   readonly image: StateImage
 }
 
 /** Returns undefined if there is no usable checkpoint with a seq above `after`. */
-export const loadNewestCheckpoint = Effect.fnUntraced(function* (options: {
-  readonly store: Store
-  readonly shard: number
-  readonly after: number
-  /** The chunks that have been read so far. A caller that retries after a failure passes the same object again. */
-  readonly partial?: PartialCheckpoint
-}): Effect.fn.Return<LoadedCheckpoint | undefined, MetadataError> {
-  const { partial = new PartialCheckpoint() } = options
+export const loadNewestCheckpoint = Effect.fnUntraced(function* (
+  options: Omit<Source, "partial"> & Partial<Source> & { readonly after: number }
+): Effect.fn.Return<LoadedCheckpoint | undefined, MetadataError> {
+  const { store, shard, after, partial = new PartialCheckpoint() } = options
   for (let list = 1; list <= logLimits.checkpointListsMax; list += 1) {
-    const loaded = yield* loadFirstValid(options, partial)
+    const loaded = yield* loadFirstValid({ store, shard, partial }, after)
     if (loaded !== "gone") return loaded
   }
   return undefined
 })
 
-const loadFirstValid = Effect.fnUntraced(function* (
-  options: { readonly store: Store; readonly shard: number; readonly after: number },
-  partial: PartialCheckpoint
-) {
-  const { store, shard, after } = options
+const loadFirstValid = Effect.fnUntraced(function* ({ store, shard, partial }: Source, after: number) {
   const listed = yield* store.checkpoints(shard)
   const infos = listed.filter(({ seq }) => seq > after)
   const begun = infos.filter((info) => partial.isOf(info))
@@ -131,47 +128,30 @@ export const readCheckpoint = (
 ): Effect.Effect<StateCheckpoint | Unusable, MetadataError> =>
   Effect.suspend(() => readValid({ store, shard, partial: new PartialCheckpoint() }, info, "discard"))
 
-const readValid = Effect.fnUntraced(function* (
-  { store, shard, partial }: { readonly store: Store; readonly shard: number; readonly partial: PartialCheckpoint },
-  info: CheckpointAddress,
-  partitions: "keep" | "discard"
-): Effect.fn.Return<LoadedCheckpoint | Unusable, MetadataError> {
-  const read = yield* readChunks(store, shard, info, partial)
-  if (typeof read === "string") return read
-  const { seq, chunks } = read
-  const image = yield* decodeOrLog(chunks, { shard, seq }, partitions)
-  const isLost = image !== undefined && (yield* coversHole(store, shard, image.scalars))
-  partial.forget()
-  if (image === undefined) return "damaged"
-  if (!isLost) return { seq, chunks, image }
-  yield* logEvent("checkpoint.skipped", { shard, seq })
-  return "lost"
+const readValid = Effect.fnUntraced(function* (source: Source, info: CheckpointAddress, partitions: Partitions) {
+  const read = yield* readAndDecode(source, info, partitions)
+  source.partial.forget()
+  if (read === "lost") yield* logEvent("checkpoint.skipped", { shard: source.shard, seq: info.seq })
+  return read
 })
 
-const readChunks = Effect.fnUntraced(function* (
-  store: Store,
-  shard: number,
-  info: CheckpointAddress,
-  partial: PartialCheckpoint
-): Effect.fn.Return<StateCheckpoint | "gone" | "lost", MetadataError> {
-  const { seq, chunkCount } = info
-  const chunks = partial.chunksOf(info)
+const readAndDecode = Effect.fnUntraced(function* (
+  { store, shard, partial }: Source,
+  { seq, chunkCount }: CheckpointAddress,
+  partitions: Partitions
+): Effect.fn.Return<LoadedCheckpoint | Unusable, MetadataError> {
+  const chunks = partial.chunksOf({ seq, chunkCount })
   while (chunks.length < chunkCount) {
     const chunk = chunks.length
     const bytes = yield* store.readCheckpointChunk({ shard, seq, chunk })
-    if (bytes === undefined) {
-      partial.forget()
-      return "gone"
-    }
-    if (chunk === 0 && !(yield* isOfThisLog(store, shard, seq, bytes))) {
-      partial.forget()
-      yield* logEvent("checkpoint.skipped", { shard, seq })
-      return "lost"
-    }
+    if (bytes === undefined) return "gone"
+    if (chunk === 0 && !(yield* isOfThisLog(store, shard, seq, bytes))) return "lost"
     chunks.push(bytes)
     partial.chunksRead += 1
   }
-  return { seq, chunks }
+  const image = yield* decodeOrLog(chunks, { shard, seq }, partitions)
+  if (image === undefined) return "damaged"
+  return (yield* coversHole(store, shard, image.scalars)) ? "lost" : { seq, chunks, image }
 })
 
 /** Returns whether an agent could restore the checkpoint, and logs an error if not. */
@@ -184,7 +164,7 @@ export const isRestorable = (
 const decodeOrLog = Effect.fnUntraced(function* (
   chunks: ReadonlyArray<Uint8Array>,
   expected: { readonly shard: number; readonly seq: number },
-  partitions: "keep" | "discard"
+  partitions: Partitions
 ) {
   const decoded = yield* Effect.catchDefect(inSlices(decodeCheckpoint(chunks, expected, partitions)), (defect) =>
     defect instanceof CheckpointError ? Effect.succeed(defect) : Effect.die(defect)

@@ -12,28 +12,30 @@
  */
 import { Effect } from "effect"
 import { type MetadataError, type MetadataStore, type ProgressNote } from "#core/ports/metadata-store.ts"
-import { type MutableLogState, type LogState, LogStopped, type PartitionState } from "#core/log/state/log-state.ts"
+import { type MutableLogState, type LogState, LogStopped } from "#core/log/state/log-state.ts"
 import { chainAfter, isNearEnd } from "./row-chain.ts"
+import { firstOffsetAfter } from "#core/log/state/topic-state.ts"
 
 type Store = Pick<MetadataStore["Service"], "progress" | "noteProgress" | "read" | "tail" | "verifyPrimary">
+type Position = Pick<LogStopped, "shard" | "seq">
 
 export const LOSS_FIX = "`meridian metadata recover` shows what was lost and lets agents start again"
 
 /** Returns the error with which an agent stops when it finds a recorded loss. */
-export const lossError = ({ shard, seq }: { readonly shard: number; readonly seq: number }): LogStopped =>
-  new LogStopped({ shard, seq }, `the database has lost acknowledged rows; ${LOSS_FIX}`)
+export const lossError = (at: Position): LogStopped =>
+  new LogStopped(at, `the database has lost acknowledged rows; ${LOSS_FIX}`)
 
 /** Returns the error with which an agent stops when a recovery has continued the log in another database. */
-export const replacedError = ({ shard, seq }: { readonly shard: number; readonly seq: number }): LogStopped =>
+export const replacedError = (at: Position): LogStopped =>
   new LogStopped(
-    { shard, seq },
+    at,
     "the buckets belong to a later database. If the cluster was rebuilt in another database, correct metadata.url. " +
       "If this database was restored from a backup, run `meridian metadata recover`"
   )
 
-const unfinishedRebuildError = ({ shard, seq }: { readonly shard: number; readonly seq: number }): LogStopped =>
+const unfinishedRebuildError = (at: Position): LogStopped =>
   new LogStopped(
-    { shard, seq },
+    at,
     "the rebuild of this database has not finished. If `meridian metadata rebuild` has stopped, run it again with the same flags"
   )
 
@@ -108,7 +110,7 @@ export const noteRebuild = (store: Store, shard: number, loss: number): Effect.E
 /** Returns the error for the open loss. */
 export const readLossError = (
   store: Store,
-  state: { readonly shard: number; readonly seq: number },
+  state: Position,
   { found }: LogLosses
 ): Effect.Effect<LogStopped, MetadataError> =>
   Effect.zipWith(
@@ -167,16 +169,6 @@ export const isBeforeHole = Effect.fnUntraced(function* (
   if (rows.length === chainAfter(last, rows).length) return false
   return isNearEnd(last, (yield* store.tail(last.shard)).seq)
 })
-
-const firstOffsetAfter = (partition: PartitionState, seq: number): number => {
-  let first = partition.highWatermark
-  for (let index = partition.runCount - 1; index >= 0; index -= 1) {
-    const run = partition.run(index)
-    if (run.segment.seq <= seq) break
-    first = run.baseOffset
-  }
-  return first
-}
 
 const PARTITIONS_LISTED = 20
 

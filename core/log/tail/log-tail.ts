@@ -24,7 +24,7 @@ import {
 } from "#core/ports/metadata-store.ts"
 import { PersistentFailure } from "#core/telemetry/log-limiter.ts"
 import { monotonicMsOf } from "#core/runtime/monotonic.ts"
-import { CommitLogError, unavailable } from "#core/log/commit-log.ts"
+import { CommitLogError, overloaded, unavailable } from "#core/log/commit-log.ts"
 import { restoreImage } from "#core/log/checkpoint/checkpoint.ts"
 import {
   applyRow,
@@ -342,9 +342,7 @@ export class LogTail {
       if (error !== undefined) {
         failures += 1
         const forMs = failure.failed(monotonicMsOf(this.clock))
-        if (forMs !== undefined) {
-          yield* logEvent("log.read_failed", { shard: this.state.shard, forMs, error })
-        }
+        if (forMs !== undefined) yield* logEvent("log.read_failed", { shard: this.state.shard, forMs, error })
         this.recovered.closeUnsafe()
         yield* Result.isFailure(read) ? Effect.raceFirst(backoff(failures), this.recovered.await) : backoff(failures)
         continue
@@ -537,12 +535,10 @@ class VoidRow extends Error {
   }
 }
 
-const eventOf = (cause: unknown): EventName =>
-  cause instanceof LogStopped
-    ? "log.stopped"
-    : cause instanceof VoidRow
-      ? "log.stale_entry_skipped"
-      : "log.listener_internal_error"
+const eventOf = (cause: unknown): EventName => {
+  if (cause instanceof LogStopped) return "log.stopped"
+  return cause instanceof VoidRow ? "log.stale_entry_skipped" : "log.listener_internal_error"
+}
 
 /** Returns the barriers whose last row may be behind a hole, or a stray. */
 const mayWaitInVain = ({ after, waiting }: RowsRead): ReadonlyArray<BarrierWait> =>
@@ -551,10 +547,8 @@ const mayWaitInVain = ({ after, waiting }: RowsRead): ReadonlyArray<BarrierWait>
 const LOST_ROWS = "the database has lost rows"
 const UNREPORTED_MAX = 16
 
-const tooManyBarriers = (): CommitLogError => {
-  const cause = new Error(`${logLimits.barriersWaiting} callers are already waiting for the end of the log`)
-  return new CommitLogError({ reason: "Overloaded", outcome: "definite", cause })
-}
+const tooManyBarriers = (): CommitLogError =>
+  overloaded(`${logLimits.barriersWaiting} callers are already waiting for the end of the log`)
 
 const barrierTimedOut = (): CommitLogError =>
   unavailable("definite", new Error(`the end of the log was not reached within ${logLimits.barrierWaitMs} ms`))

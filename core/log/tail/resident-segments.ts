@@ -14,6 +14,7 @@ import { segmentsOfRewrites } from "../features/rewrites/rewrites.ts"
 import { type Abandoned } from "../features/risks/segment-risks.ts"
 import { type HeldPack } from "../features/inline/inline-runs.ts"
 import { inSlices } from "#core/runtime/slices.ts"
+import { makeSliceCounter } from "#core/log/slice-counter.ts"
 
 export interface ResidentSegments {
   /** The log state's seq when the scan started. */
@@ -55,7 +56,7 @@ export function* residentSegments(state: LogState): Generator<void, ResidentSegm
     segments.set(segment.segmentId, segment)
     closedThroughMs = Math.min(closedThroughMs, segment.createdAtMs - 1)
   }
-  let walked = 0
+  const endsSlice = makeSliceCounter(logLimits.residentRunsPerSlice)
   for (const topic of state.storedTopics()) {
     for (const partition of topic.partitions) {
       for (let index = 0; index < partition.runCount; index += 1) {
@@ -64,10 +65,7 @@ export function* residentSegments(state: LogState): Generator<void, ResidentSegm
         if (!segments.has(segment.segmentId)) segments.set(segment.segmentId, segment)
         closedThroughMs = Math.min(closedThroughMs, segment.createdAtMs - 1)
       }
-      walked += 1 + partition.runCount
-      if (walked < logLimits.residentRunsPerSlice) continue
-      walked = 0
-      yield
+      if (endsSlice(1 + partition.runCount)) yield
     }
   }
   assert(closedThroughMs <= state.segments.forgottenMs, "the orphan horizon must not move back")

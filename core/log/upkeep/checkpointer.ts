@@ -33,6 +33,8 @@ interface CheckpointerParts extends UpkeepParts {
   readonly options: { readonly checkpointEntries: number }
 }
 
+type Step<A> = Effect.Effect<A, MetadataError | CommitLogError>
+
 export class Checkpointer {
   private readonly parts: CheckpointerParts
   private readonly writer: CheckpointWriter
@@ -60,20 +62,15 @@ export class Checkpointer {
     this.isTidy = false
   }
 
-  readonly checkpointIfDue: Effect.Effect<void, MetadataError | CommitLogError> = Effect.gen(
-    { self: this },
-    function* () {
-      if (this.parts.state().indexedAtSeq === 0) return
-      const written = yield* Effect.result(Effect.when(this.write, this.isDue))
-      if (Result.isFailure(written) || !this.isTidy) yield* this.tidy
-      if (Result.isFailure(written)) return yield* written.failure
-    }
-  )
+  readonly checkpointIfDue: Step<void> = Effect.gen({ self: this }, function* () {
+    if (this.parts.state().indexedAtSeq === 0) return
+    const written = yield* Effect.result(Effect.when(this.write, this.isDue))
+    if (Result.isFailure(written) || !this.isTidy) yield* this.tidy
+    if (Result.isFailure(written)) return yield* written.failure
+  })
 
   /** Writes a checkpoint even if none is due. Returns whether it is valid. */
-  readonly checkpointNow: Effect.Effect<boolean, MetadataError | CommitLogError> = Effect.suspend(() =>
-    Effect.tap(this.write, this.tidy)
-  )
+  readonly checkpointNow: Step<boolean> = Effect.suspend(() => Effect.tap(this.write, this.tidy))
 
   private progress(): Checkpointer["attempt"] {
     const { seq, unpacked } = this.parts.state()
@@ -90,25 +87,22 @@ export class Checkpointer {
     return state().seq - Math.max(newestSeq, this.attempt.seq) >= options.checkpointEntries
   })
 
-  private readonly write: Effect.Effect<boolean, MetadataError | CommitLogError> = Effect.gen(
-    { self: this },
-    function* () {
-      const { state, delegation, noteTime } = this.parts
-      const isNew = this.writer.unfinishedSeq === undefined
-      if (isNew && noteTime !== undefined && state().seq <= this.sentSeq) yield* noteTime
-      if (isNew) this.attempt = this.progress()
-      const isDelegated = isNew && delegation !== undefined && state().residentRuns >= logLimits.delegatedRunsMin
-      const seq = yield* isDelegated ? delegation.perform({ kind: "checkpoint" }, this.writer.write) : this.writer.write
-      // This agent may have started its own checkpoint while it was waiting for a slow agent.
-      this.writer.abandon()
-      this.isTidy = false
-      if (seq === 0) return false
-      this.sentSeq = state().seq + rowsAheadAt(state())
-      this.validSeqs.add(seq)
-      this.newestSeq = seq
-      return true
-    }
-  )
+  private readonly write: Step<boolean> = Effect.gen({ self: this }, function* () {
+    const { state, delegation, noteTime } = this.parts
+    const isNew = this.writer.unfinishedSeq === undefined
+    if (isNew && noteTime !== undefined && state().seq <= this.sentSeq) yield* noteTime
+    if (isNew) this.attempt = this.progress()
+    const isDelegated = isNew && delegation !== undefined && state().residentRuns >= logLimits.delegatedRunsMin
+    const seq = yield* isDelegated ? delegation.perform({ kind: "checkpoint" }, this.writer.write) : this.writer.write
+    // This agent may have started its own checkpoint while it was waiting for a slow agent.
+    this.writer.abandon()
+    this.isTidy = false
+    if (seq === 0) return false
+    this.sentSeq = state().seq + rowsAheadAt(state())
+    this.validSeqs.add(seq)
+    this.newestSeq = seq
+    return true
+  })
 
   private readonly findNewestValidSeq = Effect.gen({ self: this }, function* () {
     for (const info of yield* this.parts.store.checkpoints(this.parts.shard)) {

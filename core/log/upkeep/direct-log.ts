@@ -8,7 +8,7 @@
  * sequencer (sequencer.ts).
  */
 import { Effect, Result, Schema } from "effect"
-import { type CommitLog, type CommitLogError, unavailable } from "#core/log/commit-log.ts"
+import { type CommitLog, type CommitLogError, failAfter, unavailable } from "#core/log/commit-log.ts"
 import { assertCommand, type ResultOf } from "#core/log/format/command.ts"
 import { FORMAT_LEVEL, FORMAT_LEVEL_MIN } from "#core/log/format/format-level.ts"
 import { logLimits } from "#core/log/limits.ts"
@@ -69,51 +69,34 @@ export const raiseFormatOfNewLog = Effect.fnUntraced(
       if (Result.isSuccess(members) && isDue()) {
         if (members.success.length > 0) return
         // The producer clock, which DescribeProducers reports, starts at the time that the log has when it leaves level 1.
-        const entry = checkedEntry(
-          state,
-          [timeEffectOf(logClock.nowMs()), { kind: "format-raised", level }, ...defaults],
-          0
-        )
-        yield* writer.append(entry, { epoch: 0, isKept: true })
+        const effects = [timeEffectOf(logClock.nowMs()), { kind: "format-raised", level } as const, ...defaults]
+        yield* writer.append(checkedEntry(state, effects, 0), { epoch: 0, isKept: true })
       }
       if (isDue()) yield* backoff(attempt)
     }
   },
-  Effect.timeoutOrElse({
-    duration: logLimits.logStartMs,
-    orElse: () =>
-      Effect.fail(unavailable("indefinite", "could not set up the new log: check that the database accepts writes"))
-  })
+  failAfter(logLimits.logStartMs, "could not set up the new log: check that the database accepts writes")
 )
+
+const TOO_SLOW = "could not append to the log: run the command closer to the database, or when there are fewer writes"
 
 /**
  * Appends the command, reads the log to its end, and repeats until the log state shows that the command has nothing
  * left to change. A successful insert alone is not enough, because the slot may have been free only because an earlier
  * row was trimmed from it.
  */
-const append = ({ tail, writer }: FollowedLog["Service"], command: ChangeSecurity) =>
-  Effect.gen(function* () {
+const append = Effect.fnUntraced(
+  function* ({ tail, writer }: FollowedLog["Service"], command: ChangeSecurity) {
     const { state } = tail
     assertCommand(command)
     for (;;) {
       yield* tail.ownBarrier
       const { results, effects } = decide(state, [command], { nowMs: state.timeMs })
       if (effects.length === 0) return results[0] as ResultOf<ChangeSecurity>
-      const { outcome } = yield* writer.append(checkedEntry(state, effects, state.epoch), {
-        epoch: state.epoch,
-        isKept: true
-      })
+      const entry = checkedEntry(state, effects, state.epoch)
+      const { outcome } = yield* writer.append(entry, { epoch: state.epoch, isKept: true })
       if (typeof outcome === "object") return yield* unavailable("definite", outcome)
     }
-  }).pipe(
-    Effect.timeoutOrElse({
-      duration: logLimits.directAppendMs,
-      orElse: () =>
-        Effect.fail(
-          unavailable(
-            "indefinite",
-            "could not append to the log: run the command closer to the database, or when there are fewer writes"
-          )
-        )
-    })
-  )
+  },
+  failAfter(logLimits.directAppendMs, TOO_SLOW)
+)

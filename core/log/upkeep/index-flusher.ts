@@ -25,19 +25,21 @@ import { type UpkeepParts } from "./window.ts"
 import { type NoteIndexFlushed, type NoteIndexFlushedResult } from "#core/log/features/control/feature.ts"
 import { startBackgroundTask } from "#core/runtime/background-task.ts"
 
-export interface IndexFlusherOptions {
+const DEFAULTS = {
+  keepEntries: logLimits.indexFlushKeepEntries,
+  keepMs: logLimits.indexFlushKeepMs,
+  maxMs: logLimits.indexFlushMaxMs,
+  residentRunsMax: logLimits.residentRunsMax,
+  intervalMs: logLimits.indexFlushIntervalMs,
+  checkpointEntries: logLimits.checkpointEntries,
+  keepRows: logLimits.logRowsKept,
+  /** The maximum number of runs in an index page. It must be the same on all agents of a cluster. */
+  pageRuns: logLimits.indexPageRuns
+}
+
+export interface IndexFlusherOptions extends Readonly<Partial<Record<keyof typeof DEFAULTS, number>>> {
   /** The sequencer's home region, which is recorded in the `shards` table. */
   readonly homeRegion: string
-  /** The remaining options default to the values in core/log/limits.ts (see `DEFAULTS`). */
-  readonly keepEntries?: number
-  readonly keepMs?: number
-  readonly maxMs?: number
-  readonly residentRunsMax?: number
-  readonly intervalMs?: number
-  readonly checkpointEntries?: number
-  readonly keepRows?: number
-  /** The maximum number of runs in an index page. It must be the same on all agents of a cluster. */
-  readonly pageRuns?: number
 }
 
 interface IndexFlusherParts extends UpkeepParts {
@@ -57,17 +59,6 @@ interface IndexFlusherParts extends UpkeepParts {
 }
 
 export type IndexFlusher = Readonly<ReturnType<typeof makeIndexFlusher>>
-
-const DEFAULTS: Required<Omit<IndexFlusherOptions, "homeRegion">> = {
-  keepEntries: logLimits.indexFlushKeepEntries,
-  keepMs: logLimits.indexFlushKeepMs,
-  maxMs: logLimits.indexFlushMaxMs,
-  residentRunsMax: logLimits.residentRunsMax,
-  intervalMs: logLimits.indexFlushIntervalMs,
-  checkpointEntries: logLimits.checkpointEntries,
-  keepRows: logLimits.logRowsKept,
-  pageRuns: logLimits.indexPageRuns
-}
 
 export const makeIndexFlusher = (given: IndexFlusherParts) => {
   const options = { ...DEFAULTS, ...given.options }

@@ -192,18 +192,11 @@ const append = Effect.fnUntraced(function* (
   const { state } = tail
   const isKept = effects[0]?.kind === "epoch-begun"
   const epoch = isKept ? state.epoch + 1 : state.epoch
-  const row = {
-    shard: state.shard,
-    seq: state.seq + 1,
-    epoch,
-    nonce: entropy.uuid(),
-    prevNonce: state.nonce,
-    isKept,
-    entry: checkedEntry(state, effects, epoch)
-  }
+  const { shard, seq, nonce: prevNonce } = state
+  const nonce = entropy.uuid()
+  const row = { shard, seq: seq + 1, epoch, nonce, prevNonce, isKept, entry: checkedEntry(state, effects, epoch) }
   const outcome = isDryRun ? undefined : yield* Effect.mapError(store.append(row), toFailure)
-  if (outcome === "taken")
-    return yield* Effect.fail(new RecoveryFailed({ message: "another process is also appending to the log" }))
+  if (outcome === "taken") return yield* new RecoveryFailed({ message: "another process is also appending to the log" })
   tail.applyRows([row])
 })
 
@@ -272,13 +265,7 @@ const makeRecoveryFlusher = (parts: RecoveryParts): IndexFlusher => {
     shard: state.shard,
     state: () => state,
     submit: (command) => Effect.mapError(submit(parts, command), (cause) => unavailable("indefinite", cause)),
-    options: {
-      homeRegion: region,
-      pageRuns,
-      residentRunsMax: logLimits.residentRunsMax,
-      maxMs: Infinity,
-      keepEntries: Infinity
-    }
+    options: { homeRegion: region, pageRuns, maxMs: Infinity, keepEntries: Infinity }
   })
 }
 

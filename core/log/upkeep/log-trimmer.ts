@@ -8,13 +8,14 @@
  */
 import { Effect } from "effect"
 import { type MutableLogState } from "#core/log/state/log-state.ts"
-import { type MetadataError, type MetadataStore } from "#core/ports/metadata-store.ts"
+import { type MetadataError } from "#core/ports/metadata-store.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
 import { type CommitLogError } from "#core/log/commit-log.ts"
 import { logLimits } from "#core/log/limits.ts"
 import { UNTRIMMED_ROWS } from "#core/log/tail/row-chain.ts"
 import { monotonicMs } from "#core/runtime/monotonic.ts"
 import { type Checkpointer } from "./checkpointer.ts"
+import { type UpkeepParts } from "./window.ts"
 
 /**
  * The pause after each call, as a share of its duration. A call lasts until a standby has its WAL, so a slow link or
@@ -22,10 +23,7 @@ import { type Checkpointer } from "./checkpointer.ts"
  */
 const PAUSE_SHARE = 0.25
 
-interface LogTrimmerParts {
-  readonly shard: number
-  readonly store: Pick<MetadataStore["Service"], "trim" | "noteShard">
-  readonly state: () => MutableLogState
+interface LogTrimmerParts extends UpkeepParts {
   readonly options: { readonly keepRows: number; readonly homeRegion: string }
 }
 

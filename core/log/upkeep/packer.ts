@@ -14,7 +14,7 @@
  * sequencer accepts only a pack that starts at the oldest unpacked entry and is within the orphan horizon. A crash, a
  * pause or a second packer therefore leaves at most an orphan, which scrub deletes.
  */
-import { Effect, Latch, Layer, type Scope, Schema } from "effect"
+import { Effect, Latch, Layer, Schema } from "effect"
 import { Entropy } from "#core/ports/entropy.ts"
 import { SegmentStore, type QuorumNotReached } from "#core/ports/segment-store.ts"
 import { type SegmentAddress } from "#core/segment/segment-key.ts"
@@ -58,9 +58,7 @@ type Services = CommitLog | SequencerView | SegmentStore | Entropy | Metrics
 export const layer = (options: PackerOptions): Layer.Layer<never, never, Services> =>
   Layer.effectDiscard(start(options))
 
-const start = Effect.fnUntraced(function* (
-  options: PackerOptions
-): Effect.fn.Return<void, never, Services | Scope.Scope> {
+const start = Effect.fnUntraced(function* (options: PackerOptions) {
   const log = yield* CommitLog
   const packer: Packer = {
     ...options,

@@ -68,7 +68,8 @@ export class PagePurger {
   }
 
   private readonly purgeBacklog = Effect.gen({ self: this }, function* () {
-    const { deletedTopicIds, indexedSeq } = this.parts.state()
+    const { shard, store, state } = this.parts
+    const { deletedTopicIds, indexedSeq } = state()
     if (deletedTopicIds.size < logLimits.deletedTopicIdsKept) return
     // A flush may be adding later rows, in any order, and removing one of them would also remove the rows before it.
     const throughSeq = Math.min(deletedTopicIds.values().next().value!, indexedSeq)
@@ -76,9 +77,9 @@ export class PagePurger {
       const backlog = yield* readBacklog(this.parts, throughSeq)
       if (backlog === undefined) return
       // A topic exists again if a recovery has removed the entry that purged it.
-      const gone = backlog.deletions.filter(({ topicId }) => this.parts.state().storedTopicById(topicId) === undefined)
+      const gone = backlog.deletions.filter(({ topicId }) => state().storedTopicById(topicId) === undefined)
       yield* this.purgeAll(gone)
-      yield* removeFromBacklog(this.parts, backlog.lastSeq)
+      yield* deletePagesBefore(store, [{ topicId: UUID_ZERO, partition: shard, offset: backlog.lastSeq + 1 }])
       this.pruneProgress()
     }
   })
@@ -120,7 +121,7 @@ interface Deletion {
 
 /** For each seq among the deletions, the caller must pass all deletions of that seq that the log state has. */
 export const addToBacklog = (
-  { shard, store }: Omit<UpkeepParts, "state">,
+  { shard, store }: UpkeepParts,
   deletions: ReadonlyArray<Deletion>
 ): Effect.Effect<void, MetadataError> => {
   const bySeq = Map.groupBy(deletions, ({ seq }) => seq)
@@ -129,21 +130,12 @@ export const addToBacklog = (
 }
 
 /** Reads the oldest rows up to a seq. Returns undefined if there are none. */
-export const readBacklog = Effect.fnUntraced(function* (
-  { shard, store }: Omit<UpkeepParts, "state">,
-  throughSeq: number
-) {
+export const readBacklog = Effect.fnUntraced(function* ({ shard, store }: UpkeepParts, throughSeq: number) {
   const range = { fromOffset: 0, toOffset: throughSeq + 1, pagesMax: logLimits.purgeBacklogRowsPerRead }
   const [rows = []] = yield* readPageRanges(store, [{ topicId: UUID_ZERO, partition: shard, ...range }])
   if (rows.length === 0) return undefined
   return { deletions: (yield* Effect.forEach(rows, decodeRow)).flat(), lastSeq: rows.at(-1)!.baseOffset }
 })
-
-const removeFromBacklog = (
-  { shard, store }: Omit<UpkeepParts, "state">,
-  throughSeq: number
-): Effect.Effect<void, MetadataError> =>
-  deletePagesBefore(store, [{ topicId: UUID_ZERO, partition: shard, offset: throughSeq + 1 }])
 
 const encodeRow = (shard: number, seq: number, deletions: ReadonlyArray<Deletion>): IndexPage => {
   const writer = new EntryWriter()

@@ -66,11 +66,8 @@ export class RetentionPages {
     if (offset >= endOffset) return endOffset
     // Many pages have expired, for example because `retention.ms` was lowered. The search may find a page from an index
     // flush that is still in progress, and the pages before that page may not exist yet.
-    const later = yield* searchPages(this.#pageReads, this.partition, {
-      kind: "since",
-      timestampMs,
-      fromOffset: offset
-    })
+    const search = { kind: "since", timestampMs, fromOffset: offset } as const
+    const later = yield* searchPages(this.#pageReads, this.partition, search)
     // After a concurrent merge, the run that contains `offset` may start below it.
     return Math.min(Math.max(offset, later?.baseOffset ?? endOffset), endOffset)
   })

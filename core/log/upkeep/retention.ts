@@ -34,8 +34,8 @@ import { firstUnfedOffsetOf } from "../features/feeds/feed-progress.ts"
 import { isMirrored, termOf, termStartOf } from "../features/ownership/topic-ownership.ts"
 import { ALL_BROKERS } from "#core/log/format/resource.ts"
 import { runUntilDefect } from "#core/runtime/background-task.ts"
-import { type DeleteRecords, type DeleteRecordsResult, type LogStart } from "../features/topics/topic-rules.ts"
 import { expiryTimeOf } from "./clock-doubts.ts"
+import { type DeleteRecords, type DeleteRecordsResult, type LogStart } from "#core/log/features/topics/format.ts"
 
 export interface RetentionParts {
   readonly store: Pick<MetadataStore["Service"], "findIndexPage" | "readIndexPages">

@@ -60,7 +60,9 @@ export class TaskServer {
     this: TaskServer,
     request: TaskRequest
   ): Effect.fn.Return<TaskReply, MetadataError> {
-    yield* this.catchUp(request.seq)
+    const { tail } = this.parts
+    // The row is normally in flight to this agent, so the wait is short.
+    yield* awaitState(tail, () => tail.state.seq >= request.seq, logLimits.delegateCatchUpMs)
     const before = this.whyNotAt(request) ?? this.whyNotCurrent(request)
     if (before !== undefined) return failed(before)
     if (yield* this.isOnOtherPrimary(request)) return failed("its database server lacks the sequencer's row")
@@ -81,12 +83,6 @@ export class TaskServer {
     const { store, tail, pageRuns } = this.parts
     const parts = { store, shard: tail.state.shard, state: () => tail.state, pageRuns }
     return task.kind === "checkpoint" ? new CheckpointWriter(parts).write : makeTaskWriter(parts, task, onWritten)
-  }
-
-  /** Waits a short time for the row, which is normally in flight to this agent. */
-  private catchUp(seq: number): Effect.Effect<void> {
-    const { tail } = this.parts
-    return awaitState(tail, () => tail.state.seq >= seq, logLimits.delegateCatchUpMs)
   }
 
   private whyNotAt({ seq, nonce }: TaskRequest): string | undefined {

@@ -28,6 +28,8 @@ import { buildEvictionFence } from "../features/transactions/evicted-producers.t
 import { type LogState } from "../state/log-state.ts"
 import { expiryTimeOf } from "./clock-doubts.ts"
 
+type Log = Pick<CommitLog["Service"], "state" | "submit" | "steadyMs" | "onApplied">
+
 interface ExpiryParts extends Pick<CommitLog["Service"], "state" | "submit" | "databaseMs"> {
   readonly clock: Clock.Clock
   readonly isSequencer: () => boolean
@@ -93,11 +95,8 @@ const abort = Effect.fnUntraced(function* (
  * Forgets the ids that have been idle for `transactional.id.expiration.ms`. An expired producer cannot continue, so
  * ages are measured with the steady clock, and nothing expires while that clock has no reading.
  */
-export const expireTransactionalIds = Effect.fnUntraced(function* ({
-  state,
-  submit,
-  steadyMs
-}: Pick<CommitLog["Service"], "state" | "submit" | "steadyMs">) {
+export const expireTransactionalIds = Effect.fnUntraced(function* (log: Log) {
+  const { state, steadyMs } = log
   const expirationMs = transactionalIdExpirationMsOf(state.configsOf(ALL_BROKERS))
   const nowMs = expiryTimeOf(state, steadyMs(), expirationMs)
   const seenSeq = state.seq
@@ -105,23 +104,18 @@ export const expireTransactionalIds = Effect.fnUntraced(function* ({
   for (const { transactionalId, open, changedAtMs } of state.transactions.values()) {
     if (open === undefined && nowMs - changedAtMs >= expirationMs) idle.push(transactionalId)
   }
-  const count = yield* submitExpiry({ state, submit }, idle, seenSeq)
+  const count = yield* submitExpiry(log, idle, seenSeq)
   if (count > 0) yield* logEvent("transaction.ids_expired", { count, expirationMs })
 })
 
 /** Expires the ids that have not been used after `seenSeq`, and returns their number. */
-const submitExpiry = Effect.fnUntraced(function* (
-  { state, submit }: Pick<CommitLog["Service"], "state" | "submit">,
-  ids: ReadonlyArray<string>,
-  seenSeq: number
-) {
+const submitExpiry = Effect.fnUntraced(function* ({ state, submit }: Log, ids: ReadonlyArray<string>, seenSeq: number) {
   for (const transactionalIds of chunksOf(ids, logLimits.expiredIdsPerCommand)) {
     yield* submit({ kind: "expire-transactional-ids", transactionalIds, seenSeq })
   }
   return ids.filter((transactionalId) => state.transactions.get(transactionalId) === undefined).length
 })
 
-type Log = Pick<CommitLog["Service"], "state" | "submit" | "steadyMs" | "onApplied">
 type Producers = ReadonlyArray<TransactionalProducer>
 
 /**

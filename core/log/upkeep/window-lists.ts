@@ -26,13 +26,7 @@ import { type SegmentRef } from "#core/log/state/log-state.ts"
 import { encodeSegmentList, listsBegin, periodOf } from "#core/log/format/segment-list.ts"
 import { inSlices } from "#core/runtime/slices.ts"
 import { isOvertaken, type WindowParts } from "./window.ts"
-
-/** The progress of writing a window's lists. */
-interface ListsProgress {
-  /** The last list that has definitely been written. */
-  last: ListPlace | undefined
-  written: number
-}
+import { makeSliceCounter } from "#core/log/slice-counter.ts"
 
 type ListPlace = Pick<SegmentList, "bucketSet" | "periodMs">
 
@@ -41,46 +35,37 @@ type ListPlace = Pick<SegmentList, "bucketSet" | "periodMs">
  * running it again resumes after the last written list. It stops early if the window is overtaken.
  */
 export const makeListsWriter = (parts: WindowParts): Effect.Effect<number, MetadataError> => {
-  const progress: ListsProgress = { last: undefined, written: 0 }
-  return Effect.map(
-    Effect.suspend(() => writeLists(parts, progress)),
-    () => progress.written
-  )
-}
-
-const writeLists = Effect.fnUntraced(function* (parts: WindowParts, progress: ListsProgress) {
-  const segments = yield* inSlices(gatherSlices(parts))
-  if (segments === "overtaken") return
-  let batch: Array<SegmentList> = []
-  let bytes = 0
-  let encoded = 0
-  for (const list of encodeLists(parts, segments, progress.last)) {
-    const isFull =
-      batch.length === portLimits.segmentListsPerWrite || bytes + list.list.length > logLimits.segmentListBytesPerWrite
-    if (batch.length > 0 && isFull) {
-      yield* writeBatch(parts, progress, batch)
-      batch = []
-      bytes = 0
+  /** The last list that has definitely been written. */
+  let last: ListPlace | undefined
+  let written = 0
+  const write = (batch: ReadonlyArray<SegmentList>): Effect.Effect<void, MetadataError> =>
+    Effect.map(parts.store.writeSegmentLists(batch), () => {
+      last = batch.at(-1)!
+      written += batch.length
+    })
+  return Effect.gen(function* () {
+    const segments = yield* inSlices(gatherSlices(parts))
+    if (segments === "overtaken") return written
+    const endsSlice = makeSliceCounter(logLimits.residentRunsPerSlice)
+    let batch: Array<SegmentList> = []
+    let bytes = 0
+    for (const list of encodeLists(parts, segments, last)) {
+      const isFull =
+        batch.length === portLimits.segmentListsPerWrite ||
+        bytes + list.list.length > logLimits.segmentListBytesPerWrite
+      if (batch.length > 0 && isFull) {
+        yield* write(batch)
+        batch = []
+        bytes = 0
+      }
+      batch.push(list)
+      bytes += list.list.length
+      if (endsSlice(list.segmentCount)) yield* Effect.yieldNow
     }
-    batch.push(list)
-    bytes += list.list.length
-    encoded += list.segmentCount
-    if (encoded < logLimits.residentRunsPerSlice) continue
-    encoded = 0
-    yield* Effect.yieldNow
-  }
-  if (batch.length > 0) yield* writeBatch(parts, progress, batch)
-})
-
-const writeBatch = (
-  { store }: WindowParts,
-  progress: ListsProgress,
-  batch: ReadonlyArray<SegmentList>
-): Effect.Effect<void, MetadataError> =>
-  Effect.map(store.writeSegmentLists(batch), () => {
-    progress.last = batch.at(-1)!
-    progress.written += batch.length
+    if (batch.length > 0) yield* write(batch)
+    return written
   })
+}
 
 /**
  * The segments by bucket set, period and id. The innermost map removes duplicates, because a segment has runs in many
@@ -97,16 +82,14 @@ function* gatherSlices({ state, window }: WindowParts): Generator<void, WindowSe
   if (isOvertaken(state(), window)) return "overtaken"
   const segments: WindowSegments = new Map()
   for (const output of state().rewrites.unlisted) if (output.seq <= window.through) addSegment(segments, output)
-  let walked = 0
+  const endsSlice = makeSliceCounter(logLimits.residentRunsPerSlice)
   for (const topic of state().storedTopics()) {
     for (const partition of topic.partitions) {
       const runCount = partition.countThrough(window.through)
       // Iterate once more than there are runs, so that partitions without runs also count towards the next yield.
       for (let index = 0; index <= runCount; index += 1) {
         if (index < runCount) addSegment(segments, partition.run(index).segment)
-        walked += 1
-        if (walked < logLimits.residentRunsPerSlice) continue
-        walked = 0
+        if (!endsSlice(1)) continue
         yield
         if (isOvertaken(state(), window)) return "overtaken"
       }

@@ -23,6 +23,7 @@ import { portLimits } from "#core/ports/limits.ts"
 import { type IndexPage, type MetadataError } from "#core/ports/metadata-store.ts"
 import { isOvertaken, type LastPage, type Share, type Window, type WindowParts } from "./window.ts"
 import { type TopicPartition } from "../format/partition.ts"
+import { makeSliceCounter } from "#core/log/slice-counter.ts"
 
 export interface WindowPlan {
   readonly shares: ReadonlyArray<Share>
@@ -104,16 +105,13 @@ const encodeBatch = Effect.fnUntraced(function* (
 ): Effect.fn.Return<Batch> {
   const pages: Array<IndexPage> = []
   let bytes = 0
-  let encoded = 0
+  const endsSlice = makeSliceCounter(logLimits.encodedRunsPerSlice)
   for (const { page, count, next } of encodePages(parts, from, last)) {
     pages.push(page)
     bytes += page.page.length
     const isFull = pages.length === portLimits.indexPagesPerWrite || bytes >= logLimits.indexPageBytesPerWrite
     if (isFull) return { pages, next }
-    encoded += count + RUNS_PER_PAGE_OVERHEAD
-    if (encoded < logLimits.encodedRunsPerSlice) continue
-    encoded = 0
-    yield* Effect.yieldNow
+    if (endsSlice(count + RUNS_PER_PAGE_OVERHEAD)) yield* Effect.yieldNow
   }
   return { pages, next: undefined }
 })

@@ -30,8 +30,8 @@ export const LIST_MUTATIONS: ReadonlyArray<Mutation> = [
     edits: [
       {
         file: WINDOW_LISTS,
-        find: "  Effect.map(store.writeSegmentLists(batch), () => {\n",
-        replace: "  Effect.map(((progress.last = batch.at(-1)), store.writeSegmentLists(batch)), () => {\n"
+        find: "  Effect.map(parts.store.writeSegmentLists(batch), () => {\n",
+        replace: "  Effect.map(((last = batch.at(-1)), parts.store.writeSegmentLists(batch)), () => {\n"
       },
       WITHOUT_FLUSH_CHECK,
       withOnlyFaults({

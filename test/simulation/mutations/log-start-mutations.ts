@@ -18,8 +18,8 @@ export const LOG_START_MUTATIONS: ReadonlyArray<Mutation> = [
       },
       {
         file: "core/log/state/partition-log.ts",
-        find: "offset > this.startOffset && offset <= this.nextOffset",
-        replace: "offset <= this.nextOffset"
+        find: "offset > this.logStartOffset && offset <= this.highWatermark",
+        replace: "offset <= this.highWatermark"
       }
     ],
     scenario: "deletions",

@@ -9,7 +9,7 @@ import { type LogRow } from "#core/ports/metadata-store.ts"
 import { type Uuid } from "#core/model/uuid.ts"
 import { type CommitSegment } from "#core/log/features/segments/format.ts"
 import { type BatchSummary, type RunSummary } from "#core/segment/run-summary.ts"
-import { type CreateTopic } from "#core/log/features/topics/topic-rules.ts"
+import { type CreateTopic } from "#core/log/features/topics/format.ts"
 
 export const NOW_MS = 1_790_000_000_000
 

@@ -2,12 +2,13 @@
  * Records which timeline of the archive the log belongs to, and the key that encrypts it [pure]
  * (docs/internals/decisions/0062). Everything else about the archive is in the buckets.
  */
-import { type ArchiveSetting, type ArchiveState } from "./setting.ts"
+import { type ArchiveSetting, type ArchiveState, settingField } from "./setting.ts"
 import { type Local, type LogFeature, type Section } from "../feature.ts"
 import { smallEffect } from "#core/log/format/checks.ts"
-import { byteArray, flag, list, number, optional, record, type Verdict } from "#core/log/format/field.ts"
+import { list } from "#core/log/format/field.ts"
 import { FEATURE_LEVELS } from "#core/log/format/format-level.ts"
 import { assert, assertCount } from "#core/model/assert.ts"
+import { type Tagged, type Verdict } from "#core/log/format/kinds.ts"
 
 /** Starts a timeline. A timeline's number is never used twice. */
 export interface SetArchive extends ArchiveSetting {
@@ -15,17 +16,7 @@ export interface SetArchive extends ArchiveSetting {
   readonly key: Uint8Array
 }
 
-interface ArchiveSet extends ArchiveSetting {
-  readonly kind: "archive-set"
-}
-
 const NEVER_ARCHIVED: ArchiveSetting = { timeline: 0, key: undefined, isExposed: false }
-
-const setting = record<ArchiveSetting>({
-  timeline: number("archive's timeline"),
-  key: optional("whether the archive is on", byteArray("archive's key")),
-  isExposed: flag("whether the archive's key is exposed")
-})
 
 /** An entry of version 0.4.0 can also remove the key of the current timeline. */
 const isNext = (current: ArchiveSetting, { timeline, key }: ArchiveSetting): boolean =>
@@ -38,14 +29,14 @@ const store = (state: ArchiveState, { timeline, key, isExposed }: ArchiveSetting
 
 const ARCHIVE_SECTION: Section<ArchiveSetting, ArchiveState> = {
   tag: 21,
-  items: list("archive", 2, setting),
+  items: list("archive", 2, settingField),
   capture: ({ archive }) => (archive.timeline === 0 ? [] : [archive]),
   restore: (state, [archive = NEVER_ARCHIVED]) => store(state, archive)
 }
 
 export const ARCHIVE: LogFeature<{
   commands: Local<SetArchive, Verdict<"set" | "refused">>
-  effects: ArchiveSet
+  effects: Tagged<"archive-set", typeof settingField>
   state: ArchiveState
   overlay: ArchiveState
 }> = {
@@ -67,7 +58,7 @@ export const ARCHIVE: LogFeature<{
     "archive-set": {
       number: 73,
       level: FEATURE_LEVELS.archive,
-      fields: setting,
+      fields: settingField,
       check: (overlay, effect) => {
         assert(isNext(overlay.archive, effect), `timeline ${effect.timeline} after ${overlay.archive.timeline}`)
         overlay.archive = effect

@@ -1,13 +1,15 @@
 /** What the log state records about the archive [pure]. */
+import { byteArray, flag, number, optional, record, type ValueOf } from "#core/log/format/field.ts"
 
-export interface ArchiveSetting {
+export const settingField = record({
   /** The number of the newest timeline, or 0 if the log has never been archived. */
-  readonly timeline: number
+  timeline: number("archive's timeline"),
   /** It is undefined before the first timeline, and if version 0.4.0 has turned the archive off. */
-  readonly key: Uint8Array | undefined
+  key: optional("whether the archive is on", byteArray("archive's key")),
   /** Whether anyone who can read one bucket may know the key. */
-  readonly isExposed: boolean
-}
+  isExposed: flag("whether the archive's key is exposed")
+})
+export type ArchiveSetting = ValueOf<typeof settingField>
 
 export interface ArchiveState {
   archive: ArchiveSetting

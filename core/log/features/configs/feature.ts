@@ -6,7 +6,7 @@ import { conflictsWithEvacuation } from "../placement/placement-rules.ts"
 import { noteUseOf } from "../placement/topic-moves.ts"
 import { assignedTopicIdOf, isAssignmentResource } from "../topics/declared-replicas.ts"
 import { configsBytesMax, EFFECT_BYTES_MAX, stringBytesMax } from "#core/log/format/checks.ts"
-import { list, record, uuid, verdict } from "#core/log/format/field.ts"
+import { list, record, uuid } from "#core/log/format/field.ts"
 import { type Configs, configsField, resourceField } from "#core/log/format/resource.ts"
 import { areSameConfigs } from "#core/log/state/resource-configs.ts"
 import { configBytesOf, NO_LIMITS } from "#core/log/state/state-size.ts"
@@ -16,6 +16,7 @@ import { limits } from "#core/model/limits.ts"
 import { bucketSetOfTopic } from "#core/model/topic-placement.ts"
 import { isUuid } from "#core/model/uuid.ts"
 import { type Configure, type Configured, type ConfigureResult, type ConfigureTopics } from "./format.ts"
+import { verdict } from "#core/log/format/kinds.ts"
 
 const change = { before: configsField, after: configsField }
 const result = verdict("configured", "changed", "unknown", "full")
@@ -103,7 +104,7 @@ const applyConfigured = (state: SharedState, { resource, configs }: Configured):
 }
 
 export const CONFIGS: LogFeature<{
-  commands: Sent<Configure, ConfigureResult> | Sent<ConfigureTopics, ConfigureResult>
+  commands: Sent<Configure | ConfigureTopics, ConfigureResult>
   effects: Configured
 }> = {
   commands: {

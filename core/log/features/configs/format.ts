@@ -1,7 +1,7 @@
 /** The commands and the effect that change the configs of a resource [pure types]. */
 import { type ConfigResource, type Configs } from "#core/log/format/resource.ts"
 import { type Uuid } from "#core/model/uuid.ts"
-import { type Verdict } from "../../format/field.ts"
+import { type Verdict } from "#core/log/format/kinds.ts"
 
 /** Replaces all configs of a resource, by compare-and-set. */
 export interface Configure {

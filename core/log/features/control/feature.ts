@@ -4,14 +4,14 @@ import { changesBucketSet } from "../placement/topic-moves.ts"
 import { withoutListed } from "../rewrites/rewrites.ts"
 import { pagedRisksAtLevel, pagedRisksThrough } from "../risks/sole-copies.ts"
 import { always, isTime, nothingToCheck, smallEffect } from "#core/log/format/checks.ts"
-import { number, record, uuid, type Verdict, verdict } from "#core/log/format/field.ts"
+import { number, record, uuid } from "#core/log/format/field.ts"
 import { FEATURE_LEVELS, FORMAT_LEVEL, hasFeature } from "#core/log/format/format-level.ts"
 import { logLimits } from "#core/log/limits.ts"
-import { type EpochHolder, holderField } from "#core/log/state/base-state.ts"
+import { holderField } from "#core/log/state/base-state.ts"
 import { assert, assertCount } from "#core/model/assert.ts"
-import { type Uuid } from "#core/model/uuid.ts"
 import { type OffsetsCommitted } from "../groups/group-log.ts"
 import { passProducerTime } from "../producers/producers.ts"
+import { type AllTagged, type Tagged, type Verdict, verdict } from "#core/log/format/kinds.ts"
 
 /** Raises the format level. The sequencer submits this command when all live agents can read the new level. */
 export interface RaiseFormat {
@@ -28,10 +28,8 @@ export interface NoteTime {
 }
 
 /** The index flusher's report that the runs of all entries up to `throughSeq` are in index pages. */
-export interface NoteIndexFlushed {
-  readonly kind: "indexed"
-  readonly throughSeq: number
-}
+const indexFlushedField = record({ throughSeq: number("seq") })
+export type NoteIndexFlushed = Tagged<"indexed", typeof indexFlushedField>
 
 /**
  * `behind` means that the log has already recorded a flush up to `throughSeq`, has not reached that seq yet, or still
@@ -39,48 +37,32 @@ export interface NoteIndexFlushed {
  */
 export type NoteIndexFlushedResult = Verdict<"indexed" | "behind">
 
-/** The first entry of shard 0. */
-interface Genesis {
-  readonly kind: "genesis"
-  readonly clusterId: Uuid
+const EFFECTS = {
+  /** The first entry of shard 0. */
+  genesis: record({ clusterId: uuid("cluster id") }),
+  /** Starts an epoch, whose number is in the row. From this entry on, only the epoch's sequencer appends. */
+  "epoch-begun": record({ holder: holderField }),
+  /** Allows effects of this format level in the rest of the log (format-level.ts). */
+  "format-raised": record({ level: number("format level") }),
+  /**
+   * The elapsed time, on the sequencer's monotonic clock, since the previous `time-passed` effect of the same epoch.
+   * Producer expiry is based on these effects. Requires format level 2.
+   */
+  "time-passed": record({ elapsedMs: number("elapsed time") }),
+  /**
+   * Records that the runs of all entries up to `throughSeq` are in index pages. Agents drop those runs from memory when
+   * they apply this effect.
+   */
+  indexed: record({ throughSeq: number("indexed seq") })
 }
-
-/** Starts an epoch, whose number is in the row. From this entry on, only the epoch's sequencer appends. */
-interface EpochBegun {
-  readonly kind: "epoch-begun"
-  readonly holder: EpochHolder
-}
-
-/** Allows effects of this format level in the rest of the log (format-level.ts). */
-interface FormatRaised {
-  readonly kind: "format-raised"
-  readonly level: number
-}
-
-/**
- * The elapsed time, on the sequencer's monotonic clock, since the previous `time-passed` effect of the same epoch.
- * Producer expiry is based on these effects. Requires format level 2.
- */
-interface TimePassed {
-  readonly kind: "time-passed"
-  readonly elapsedMs: number
-}
-
-/**
- * Records that the runs of all entries up to `throughSeq` are in index pages. Agents drop those runs from memory when
- * they apply this effect.
- */
-interface IndexFlushed {
-  readonly kind: "indexed"
-  readonly throughSeq: number
-}
+type ControlEffect = AllTagged<typeof EFFECTS>
 
 export const CONTROL: LogFeature<{
   commands:
     | Internal<RaiseFormat, RaiseFormatResult>
     | Internal<NoteTime, Verdict<"noted">>
     | Sent<NoteIndexFlushed, NoteIndexFlushedResult>
-  effects: Genesis | EpochBegun | FormatRaised | TimePassed | IndexFlushed
+  effects: ControlEffect
 }> = {
   commands: {
     "raise-format": {
@@ -107,7 +89,7 @@ export const CONTROL: LogFeature<{
     },
     indexed: {
       number: 6,
-      fields: record({ throughSeq: number("seq") }),
+      fields: indexFlushedField,
       result: verdict("indexed", "behind"),
       check: ({ throughSeq }) => assertCount(throughSeq, "throughSeq"),
       bytesMax: smallEffect,
@@ -124,7 +106,7 @@ export const CONTROL: LogFeature<{
     genesis: {
       number: 1,
       level: 1,
-      fields: record({ clusterId: uuid("cluster id") }),
+      fields: EFFECTS.genesis,
       check: (overlay, { clusterId }) => {
         assert(overlay.seq === 1 && overlay.clusterId === undefined, "only the first entry may be a genesis")
         overlay.clusterId = clusterId
@@ -134,14 +116,14 @@ export const CONTROL: LogFeature<{
     "epoch-begun": {
       number: 7,
       level: 1,
-      fields: record({ holder: holderField }),
+      fields: EFFECTS["epoch-begun"],
       check: (_overlay, { holder }) => assert(holder.name.length > 0, "an epoch has no sequencer"),
       apply: (state, { holder }) => void (state.holder = holder)
     },
     indexed: {
       number: 8,
       level: 1,
-      fields: record({ throughSeq: number("indexed seq") }),
+      fields: EFFECTS.indexed,
       check: (overlay, { throughSeq }) => {
         const { indexedSeq, seq } = overlay
         assert(
@@ -156,7 +138,7 @@ export const CONTROL: LogFeature<{
     "format-raised": {
       number: 13,
       level: 1,
-      fields: record({ level: number("format level") }),
+      fields: EFFECTS["format-raised"],
       check: (overlay, { level }) => {
         if (level > FORMAT_LEVEL) throw new Error(newerLevel(level))
         assert(level > overlay.formatLevel, `format level ${level} after ${overlay.formatLevel}`)
@@ -170,7 +152,7 @@ export const CONTROL: LogFeature<{
     "time-passed": {
       number: 14,
       level: FEATURE_LEVELS.producerClock,
-      fields: record({ elapsedMs: number("elapsed time") }),
+      fields: EFFECTS["time-passed"],
       check: (_overlay, { elapsedMs }) => assert(elapsedMs > 0 && isTime(elapsedMs), "an elapsed time is out of range"),
       apply: (state, { elapsedMs }) => passProducerTime(state, elapsedMs)
     }
@@ -207,10 +189,10 @@ export const timeEffectOf = (nowMs: number): OffsetsCommitted => {
 export const timesPassed = (
   context: DecideContext,
   uncountedMs: number
-): ReadonlyArray<OffsetsCommitted | TimePassed> => {
+): ReadonlyArray<OffsetsCommitted | ControlEffect> => {
   const { nowMs, databaseMs, effects } = context
   const state = context.overlay.applied
-  const passed: Array<OffsetsCommitted | TimePassed> = []
+  const passed: Array<OffsetsCommitted | ControlEffect> = []
   // Other effects carry only the database's time. The log's time must therefore be recorded explicitly if it is ahead
   // of the database's time, or if no entry has advanced it for a while.
   const isLate = nowMs - state.timeMs >= logLimits.timeNotedMs

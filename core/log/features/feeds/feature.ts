@@ -4,10 +4,10 @@
  */
 import { type LogFeature, type Section, type Sent, type SharedOverlay } from "../feature.ts"
 import { residentJumpsOf } from "../offset-maps/offset-maps.ts"
-import { assertCounts, assertTopicId, EFFECT_BYTES_MAX, nothingToCheck } from "#core/log/format/checks.ts"
-import { flag, list, record, resultCodec } from "#core/log/format/field.ts"
+import { assertCounts, assertTopicId, EFFECT_BYTES_MAX } from "#core/log/format/checks.ts"
+import { flag, list, record } from "#core/log/format/field.ts"
 import { FEATURE_LEVELS } from "#core/log/format/format-level.ts"
-import { PARTITION_FIELDS, partitionKeyOf } from "#core/log/format/partition.ts"
+import { partitionKeyOf } from "#core/log/format/partition.ts"
 import { logLimits } from "#core/log/limits.ts"
 import { assert } from "#core/model/assert.ts"
 import {
@@ -18,16 +18,14 @@ import {
   type FeedsView,
   type FeedUpdate,
   type PartitionFeed,
-  progressField,
-  updateField
+  partitionFeedField,
+  updatesField
 } from "./feed-progress.ts"
 import { PartitionMap } from "#core/log/state/partition-map.ts"
+import { resultCodec, type Tagged } from "#core/log/format/kinds.ts"
 
 /** Stores the progress of some partitions. A repeated command changes nothing. */
-export interface AdvanceFeed {
-  readonly kind: "advance-feed"
-  readonly updates: ReadonlyArray<FeedUpdate>
-}
+export type AdvanceFeed = Tagged<"advance-feed", typeof updatesField>
 
 export interface AdvanceFeedResult {
   /** For each update, whether this command stored it. */
@@ -54,11 +52,9 @@ const assertFeedUpdate = ({ topicId, partition, progress, jumps, bytes }: FeedUp
   assert((stop?.detail.length ?? 0) <= logLimits.feedStopLengthMax, "the detail of a feed's stop is too long")
 }
 
-const updatesField = record({ updates: list("feed's updates", 26, updateField) })
-
 export const FEEDS_SECTION: Section<PartitionFeed, FeedsState> = {
   tag: 16,
-  items: list("feeds", 24, record<PartitionFeed>({ ...PARTITION_FIELDS, progress: progressField })),
+  items: list("feeds", 24, partitionFeedField),
   capture: (state) => state.feeds.capture(),
   restore: (state, feeds) => state.feeds.replaceWith(feeds)
 }
@@ -94,7 +90,6 @@ export const FEEDS: LogFeature<{
       number: 67,
       level: FEATURE_LEVELS.sourceWrites,
       fields: updatesField,
-      check: nothingToCheck,
       apply: ({ feeds, offsetMaps }, effect) => {
         for (const { topicId, partition, progress } of effect.updates) feeds.set({ topicId, partition, progress })
         offsetMaps.noteFed(effect)

@@ -12,6 +12,7 @@ import { type BaseOverlay } from "#core/log/state/base-overlay.ts"
 import { type BaseView } from "#core/log/state/base-state.ts"
 import { type PartitionState } from "#core/log/state/topic-state.ts"
 import { type PartitionMap } from "#core/log/state/partition-map.ts"
+import { type Tagged } from "#core/log/format/kinds.ts"
 
 /** An offset in this cluster, and the offset at the source that corresponds to it. */
 export interface OffsetPair {
@@ -39,10 +40,8 @@ export const STOP_KINDS = [
   "refused"
 ] as const
 
-export interface FeedStop {
-  readonly kind: (typeof STOP_KINDS)[number]
-  readonly detail: string
-}
+const stopField = record({ kind: oneOf("kind of stop", STOP_KINDS), detail: text("stop's detail") })
+export type FeedStop = ValueOf<typeof stopField>
 
 const offsets = { offset: number("feed's offset"), sourceOffset: number("feed's source offset") }
 
@@ -53,18 +52,14 @@ export const progressField = record({
   revision: number("feed's revision"),
   ...offsets,
   records: number("feed's records"),
-  stop: optional(
-    "feed's stop",
-    record<FeedStop>({ kind: oneOf("kind of stop", STOP_KINDS), detail: text("stop's detail") })
-  ),
+  stop: optional("feed's stop", stopField),
   /** The foreign ranges that have not been carried over, in ascending order. They lie below `sourceOffset`. */
   foreign: list("foreign ranges", 3, record<ForeignRange>({ ...offsets, count: number("foreign offsets") }))
 })
 export type FeedProgress = ValueOf<typeof progressField>
 
-export interface PartitionFeed extends TopicPartition {
-  readonly progress: FeedProgress
-}
+export const partitionFeedField = record({ ...PARTITION_FIELDS, progress: progressField })
+export type PartitionFeed = ValueOf<typeof partitionFeedField>
 
 export const updateField = record({
   ...PARTITION_FIELDS,
@@ -79,10 +74,8 @@ export const updateField = record({
 })
 export type FeedUpdate = ValueOf<typeof updateField>
 
-export interface FeedAdvanced {
-  readonly kind: "feed-advanced"
-  readonly updates: ReadonlyArray<FeedUpdate>
-}
+export const updatesField = record({ updates: list("feed's updates", 26, updateField) })
+export type FeedAdvanced = Tagged<"feed-advanced", typeof updatesField>
 
 export interface FeedsView {
   /** The last stored progress of each partition, whose feed may have ended. Read it with `feedProgressOf`. */

@@ -8,40 +8,27 @@ import {
   assertPartition,
   EFFECT_BYTES_MAX,
   isTime,
-  nothingToCheck,
   OFFSET_BYTES_MAX,
   offsetsBytesMax,
   stringBytesMax,
   VARINT_BYTES_MAX
 } from "#core/log/format/checks.ts"
-import {
-  byteArray,
-  type Field,
-  flag,
-  indexIn,
-  list,
-  number,
-  optional,
-  pair,
-  readRef,
-  record,
-  text,
-  topic,
-  type Verdict
-} from "#core/log/format/field.ts"
+import { type Field, indexIn, readRef } from "#core/log/format/field.ts"
 import { type OffsetToCommit, type TopicPartition } from "#core/log/format/partition.ts"
 import { assert, assertCount } from "#core/model/assert.ts"
 import { readGroups, writeGroups } from "./group-codec.ts"
 import { hasRoomForOffsets, hasRoomForRecords } from "./group-limits.ts"
 import {
   type GroupChanged,
+  groupChangedField,
   type GroupLog,
   GroupLogs,
   type GroupsState,
-  type GroupsView,
   type OffsetsCommitted,
-  type OffsetsRemoved
+  type OffsetsRemoved,
+  offsetsRemovedField
 } from "./group-log.ts"
+import { type Verdict } from "#core/log/format/kinds.ts"
 
 /**
  * Changes a group's records, which core/groups/rules writes and the log treats as opaque. A key without a value is deleted.
@@ -96,8 +83,6 @@ export interface RemoveOffsets {
   readonly includesStaged?: boolean
 }
 
-const groupIdField = text("group id")
-
 /** This codec uses plain loops for speed, because an entry can hold very many offsets. */
 const offsetsCommitted: Field<Omit<OffsetsCommitted, "kind">> = {
   write: (writer, { groupId, committedAtMs, offsets }, topicIds) => {
@@ -146,7 +131,7 @@ export const GROUPS: LogFeature<{
     | Coordinated<RemoveOffsets, Verdict<"removed" | "deposed">>
   effects: GroupChanged | OffsetsCommitted | OffsetsRemoved
   state: GroupsState
-  view: GroupsView
+  view: Omit<GroupsState, "groupLogs">
   overlay: Pick<SharedOverlay, "groups">
 }> = {
   commands: {
@@ -234,16 +219,7 @@ export const GROUPS: LogFeature<{
     "group-changed": {
       number: 9,
       level: 1,
-      fields: record({
-        groupId: groupIdField,
-        changedAtMs: number("time of a group's change"),
-        ends: flag("end of a group"),
-        records: list(
-          "group records",
-          2,
-          pair(text("group record's key"), optional("group record", byteArray("group record's value")))
-        )
-      }),
+      fields: groupChangedField,
       check: (_overlay, { changedAtMs }) =>
         assert(isTime(changedAtMs) && changedAtMs >= 0, "a group's time is out of range"),
       apply: (state, effect) => {
@@ -274,15 +250,7 @@ export const GROUPS: LogFeature<{
     "offsets-removed": {
       number: 11,
       level: 1,
-      fields: record({
-        groupId: groupIdField,
-        offsets: list(
-          "removed offsets",
-          2,
-          record({ topicId: topic("removed offset's topic"), partition: number("removed offset's partition") })
-        )
-      }),
-      check: nothingToCheck,
+      fields: offsetsRemovedField,
       apply: (state, effect) => {
         state.transactions.discardStaged(effect.groupId, effect.offsets)
         state.groupLogs.remove(effect)

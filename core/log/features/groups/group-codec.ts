@@ -14,9 +14,10 @@
 import { type Uuid } from "#core/model/uuid.ts"
 import { type EntryReader, type EntryWriter } from "#core/log/format/entry-bytes.ts"
 import { GroupLog } from "./group-log.ts"
-import { NUMBERS_PER_OFFSET, type TopicOffsets } from "./group-offsets.ts"
+import { type Note, NUMBERS_PER_OFFSET, type TopicOffsets } from "./group-offsets.ts"
 import { type BodyHead } from "../feature.ts"
 import { type NewTopic } from "#core/log/state/topic-state.ts"
+import { makeSliceCounter } from "#core/log/slice-counter.ts"
 
 /** The number of offsets and groups that are processed between yields. This takes a few milliseconds. */
 const SLICE_ITEMS = 8_192
@@ -33,7 +34,7 @@ export const writeGroups = function* (
 ): Generator<void, void> {
   const numberOf = new Map<Uuid, number>()
   for (const { topicId } of topics) if (numberOf.set(topicId, numberOf.size).size % SLICE_ITEMS === 0) yield
-  let items = 0
+  const endsSlice = makeSliceCounter(SLICE_ITEMS)
   writer.varint(groups.length)
   for (const { groupId, changedAtMs, records, offsets } of groups) {
     writer.string(groupId)
@@ -47,15 +48,9 @@ export const writeGroups = function* (
     for (const topic of offsets.topics) {
       writer.varint(numberOf.get(topic.topicId)!)
       writeOffsets(writer, topic, timeMs)
-      items += topic.numbers.length / NUMBERS_PER_OFFSET
-      if (items < SLICE_ITEMS) continue
-      items = 0
-      yield
+      if (endsSlice(topic.numbers.length / NUMBERS_PER_OFFSET)) yield
     }
-    items += 1 + records.size
-    if (items < SLICE_ITEMS) continue
-    items = 0
-    yield
+    if (endsSlice(1 + records.size)) yield
   }
 }
 
@@ -80,17 +75,14 @@ const writeOffsets = (writer: EntryWriter, { numbers, notes }: TopicOffsets, tim
 export const readGroups = function* (reader: EntryReader, around: BodyHead): Generator<void, ReadonlyArray<GroupLog>> {
   const groups: Array<GroupLog> = []
   const groupIds = new Set<string>()
-  let items = 0
+  const endsSlice = makeSliceCounter(SLICE_ITEMS)
   for (let left = reader.count("groups", 4); left > 0; left -= 1) {
     const group = yield* readGroup(reader, around)
     if (groupIds.has(group.groupId)) reader.fail(`group ${group.groupId} occurs twice`)
     if (group.isEmpty) reader.fail(`group ${group.groupId} is empty`)
     groupIds.add(group.groupId)
     groups.push(group)
-    items += 1 + group.records.size + group.offsets.size
-    if (items < SLICE_ITEMS) continue
-    items = 0
-    yield
+    if (endsSlice(1 + group.records.size + group.offsets.size)) yield
   }
   return groups
 }
@@ -140,13 +132,9 @@ const readOffsets = (reader: EntryReader, topic: NewTopic, timeMs: number): Topi
   return count === 0 ? table : { ...table, notes: readNotes(reader, table, count) }
 }
 
-const readNotes = (
-  reader: EntryReader,
-  table: TopicOffsets,
-  count: number
-): Exclude<TopicOffsets["notes"], undefined> => {
+const readNotes = (reader: EntryReader, table: TopicOffsets, count: number): Map<number, Note> => {
   const partitions = new Set(table.numbers.filter((_, at) => at % NUMBERS_PER_OFFSET === 0))
-  const notes = new Map<number, { readonly metadata: string; readonly expiresAtMs: number }>()
+  const notes = new Map<number, Note>()
   for (let left = count; left > 0; left -= 1) {
     const partition = reader.varint("noted partition")
     const metadata = reader.string("committed offset's metadata")

@@ -11,17 +11,23 @@ import { logLimits } from "#core/log/limits.ts"
 import { OVERLAY_GENERATION } from "#core/log/state/captures.ts"
 import { type Uuid } from "#core/model/uuid.ts"
 import { type GroupOffsets, OffsetTable } from "./group-offsets.ts"
-import { type OffsetToCommit, type TopicPartition } from "#core/log/format/partition.ts"
+import { type OffsetToCommit } from "#core/log/format/partition.ts"
+import { byteArray, flag, list, number, optional, pair, record, text, topic } from "#core/log/format/field.ts"
+import { type Tagged } from "#core/log/format/kinds.ts"
 
 /** See ChangeGroup. */
-export interface GroupChanged {
-  readonly kind: "group-changed"
-  readonly groupId: string
-  readonly records: ReadonlyArray<readonly [key: string, value: Uint8Array | undefined]>
-  readonly ends: boolean
+export const groupChangedField = record({
+  groupId: text("group id"),
   /** The time of the append. */
-  readonly changedAtMs: number
-}
+  changedAtMs: number("time of a group's change"),
+  ends: flag("end of a group"),
+  records: list(
+    "group records",
+    2,
+    pair(text("group record's key"), optional("group record", byteArray("group record's value")))
+  )
+})
+export type GroupChanged = Tagged<"group-changed", typeof groupChangedField>
 
 export interface OffsetsCommitted {
   readonly kind: "offsets-committed"
@@ -35,23 +41,23 @@ export interface OffsetsCommitted {
 /** The offsets that a group gets from a commit, with or without a transaction. */
 export type GroupCommit = Omit<OffsetsCommitted, "kind">
 
-export interface OffsetsRemoved {
-  readonly kind: "offsets-removed"
-  readonly groupId: string
-  readonly offsets: ReadonlyArray<TopicPartition>
-}
+export const offsetsRemovedField = record({
+  groupId: text("group id"),
+  offsets: list(
+    "removed offsets",
+    2,
+    record({ topicId: topic("removed offset's topic"), partition: number("removed offset's partition") })
+  )
+})
+export type OffsetsRemoved = Tagged<"offsets-removed", typeof offsetsRemovedField>
 
-export interface GroupRecord {
-  readonly groupId: string
-  readonly records: ReadonlyMap<string, Uint8Array>
-  /** The log time of the last change to the group's records, or -1 if it never had any. */
-  readonly changedAtMs: number
+export interface GroupRecord extends Readonly<Pick<GroupLog, "groupId" | "records" | "changedAtMs">> {
   readonly offsets: GroupOffsets
 }
 
 const NO_RECORDS: ReadonlyMap<string, Uint8Array> = new Map()
 
-export class GroupLog implements GroupRecord {
+export class GroupLog {
   readonly groupId: string
   /**
    * The copy-on-write generation. The group may be modified in place only while this equals the generation of the
@@ -59,6 +65,7 @@ export class GroupLog implements GroupRecord {
    */
   readonly generation: number
   records: ReadonlyMap<string, Uint8Array> = NO_RECORDS
+  /** The log time of the last change to the group's records, or -1 if it never had any. */
   changedAtMs = -1
   readonly offsets: OffsetTable
   /** The sum of `bytesOfRecord` over the group's records. */
@@ -209,12 +216,9 @@ export class GroupLogs {
   }
 }
 
-export interface GroupsView {
+export interface GroupsState {
   readonly group: (groupId: string) => GroupRecord | undefined
   /** Returns all groups, in no particular order. */
   readonly groups: () => Iterable<GroupRecord>
-}
-
-export interface GroupsState extends GroupsView {
   readonly groupLogs: GroupLogs
 }

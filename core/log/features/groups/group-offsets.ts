@@ -26,15 +26,10 @@ export interface CommittedOffset {
 export interface PartitionOffset extends TopicPartition, CommittedOffset {}
 
 /** Iterates in order of topic id and then partition. */
-export interface GroupOffsets extends Iterable<PartitionOffset> {
-  readonly size: number
-  readonly get: (topicId: Uuid, partition: number) => CommittedOffset | undefined
-  readonly hasAnyOf: (topicIds: ReadonlySet<Uuid>) => boolean
-  /** Visits each offset without allocating, because there may be very many. */
-  readonly forEach: (visit: (topicId: Uuid, partition: number, offset: number) => void) => void
-}
+export type GroupOffsets = Readonly<Pick<OffsetTable, "size" | "get" | "hasAnyOf" | "forEach">> &
+  Iterable<PartitionOffset>
 
-interface Note {
+export interface Note {
   readonly metadata: string
   readonly expiresAtMs: number
 }
@@ -53,11 +48,12 @@ export interface TopicOffsets {
 /** Shared by all empty tables. */
 const NO_TOPICS: ReadonlyArray<TopicOffsets> = []
 
-export class OffsetTable implements GroupOffsets {
+export class OffsetTable {
   size = 0
   /** The total length of the offsets' metadata, in characters. */
   metadataLength = 0
-  private list: ReadonlyArray<TopicOffsets> = NO_TOPICS
+  /** The offsets of each topic, sorted by topic id. */
+  topics: ReadonlyArray<TopicOffsets> = NO_TOPICS
   private isListShared = true
   private readonly generation: number
 
@@ -65,14 +61,9 @@ export class OffsetTable implements GroupOffsets {
     this.generation = generation
   }
 
-  /** The offsets of each topic, sorted by topic id. */
-  get topics(): ReadonlyArray<TopicOffsets> {
-    return this.list
-  }
-
   /** Used only to restore a checkpoint. */
   restore(topics: ReadonlyArray<TopicOffsets>): void {
-    this.list = topics.length === 0 ? NO_TOPICS : topics
+    this.topics = topics.length === 0 ? NO_TOPICS : topics
     for (const { numbers, notes } of topics) {
       this.size += numbers.length / NUMBERS_PER_OFFSET
       for (const { metadata } of notes?.values() ?? []) this.metadataLength += metadata.length
@@ -84,19 +75,19 @@ export class OffsetTable implements GroupOffsets {
     const copy = new OffsetTable(generation)
     copy.size = this.size
     copy.metadataLength = this.metadataLength
-    copy.list = this.list
+    copy.topics = this.topics
     return copy
   }
 
   get(topicId: Uuid, partition: number): CommittedOffset | undefined {
-    const topic = this.list[this.topicIndexOf(topicId)]
+    const topic = this.topics[this.topicIndexOf(topicId)]
     if (topic?.topicId !== topicId) return undefined
     const at = indexOf(topic, partition)
     return topic.numbers[at] === partition ? offsetAt(topic, at) : undefined
   }
 
   *[Symbol.iterator](): Generator<PartitionOffset> {
-    for (const topic of this.list) {
+    for (const topic of this.topics) {
       const { topicId, numbers } = topic
       for (let at = 0; at < numbers.length; at += NUMBERS_PER_OFFSET) {
         const { offset, leaderEpoch, metadata, committedAtMs, expiresAtMs } = offsetAt(topic, at)
@@ -105,14 +96,15 @@ export class OffsetTable implements GroupOffsets {
     }
   }
 
+  /** Visits each offset without allocating, because there may be very many. */
   forEach(visit: (topicId: Uuid, partition: number, offset: number) => void): void {
-    for (const { topicId, numbers } of this.list) {
+    for (const { topicId, numbers } of this.topics) {
       for (let at = 0; at < numbers.length; at += NUMBERS_PER_OFFSET) visit(topicId, numbers[at]!, numbers[at + 1]!)
     }
   }
 
   commit(offsets: ReadonlyArray<OffsetToCommit>, committedAtMs: number): void {
-    const topicsBefore = this.list.length
+    const topicsBefore = this.topics.length
     const grown = new Set<TopicOffsets>()
     let topic: TopicOffsets | undefined
     for (const committed of offsets) {
@@ -121,7 +113,7 @@ export class OffsetTable implements GroupOffsets {
     }
     // Copy each array that has grown, to release its spare capacity, which takes more memory than an offset does.
     for (const each of grown) each.numbers = each.numbers.slice()
-    if (this.list.length > topicsBefore) this.list = this.list.slice()
+    if (this.topics.length > topicsBefore) this.topics = this.topics.slice()
   }
 
   private set(topic: TopicOffsets, committed: OffsetToCommit, committedAtMs: number): "added" | "changed" {
@@ -163,7 +155,7 @@ export class OffsetTable implements GroupOffsets {
 
   /** Returns the ascending indexes of those topics that have offsets. It visits the smaller of the two collections. */
   private indexesOf(topicIds: ReadonlySet<Uuid>): ReadonlyArray<number> {
-    const { list } = this
+    const list = this.topics
     const candidates =
       list.length <= topicIds.size
         ? list.keys()
@@ -174,11 +166,11 @@ export class OffsetTable implements GroupOffsets {
   }
 
   deleteTopics(topicIds: ReadonlySet<Uuid>): void {
-    const { list } = this
+    const list = this.topics
     const indexes = this.indexesOf(topicIds)
     const gone = indexes.map((index) => list[index]!)
     const between = [-1, ...indexes].map((before, at) => list.slice(before + 1, indexes[at]))
-    this.list = NO_TOPICS.concat(...between)
+    this.topics = NO_TOPICS.concat(...between)
     this.isListShared = false
     for (const { numbers, notes } of gone) {
       this.size -= numbers.length / NUMBERS_PER_OFFSET
@@ -196,7 +188,7 @@ export class OffsetTable implements GroupOffsets {
 
   private topicToChange(topicId: Uuid): TopicOffsets {
     const index = this.topicIndexOf(topicId)
-    const known = this.list[index]
+    const known = this.topics[index]
     if (known?.topicId === topicId) {
       if (known.generation === this.generation) return known
       const notes = known.notes === undefined ? undefined : new Map(known.notes)
@@ -210,14 +202,14 @@ export class OffsetTable implements GroupOffsets {
   }
 
   private listToChange(): Array<TopicOffsets> {
-    if (this.isListShared) this.list = this.list.slice()
+    if (this.isListShared) this.topics = this.topics.slice()
     this.isListShared = false
-    return this.list as Array<TopicOffsets>
+    return this.topics as Array<TopicOffsets>
   }
 
   /** Returns the index at which the topic is, or would be inserted. */
   private topicIndexOf(topicId: Uuid): number {
-    return countWhile(this.list, (topic) => topic.topicId < topicId)
+    return countWhile(this.topics, (topic) => topic.topicId < topicId)
   }
 }
 

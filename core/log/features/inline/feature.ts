@@ -21,57 +21,48 @@ import {
   runsBytesMax
 } from "../segments/segment-check.ts"
 import { isCommitPipelined } from "../segments/segment-rules.ts"
-import { assertPartition, EFFECT_BYTES_MAX, isTime, nothingToCheck, stringsBytesMax } from "#core/log/format/checks.ts"
-import {
-  byteArray,
-  type Field,
-  inOneSlice,
-  list,
-  number,
-  optional,
-  record,
-  uuid,
-  type Verdict
-} from "#core/log/format/field.ts"
+import { assertPartition, EFFECT_BYTES_MAX, isTime, stringsBytesMax } from "#core/log/format/checks.ts"
+import { type Field, inOneSlice, list, number, optional, record, uuid } from "#core/log/format/field.ts"
 import { FEATURE_LEVELS } from "#core/log/format/format-level.ts"
 import { logLimits } from "#core/log/limits.ts"
 import { assert, assertCount } from "#core/model/assert.ts"
 import { limits } from "#core/model/limits.ts"
-import { isUuid, type Uuid } from "#core/model/uuid.ts"
+import { isUuid } from "#core/model/uuid.ts"
 import { crc32c } from "#core/records/crc32c.ts"
 import {
   ackedBucketsField,
   type CommitInline,
-  type DeferredPack,
+  deferredPackField,
   type InlineCommitted,
   type InlineDeclined,
   type Pack,
-  packField,
   type RunsInlined,
-  type RunsPacked
+  type RunsPacked,
+  runsPackedField
 } from "./format.ts"
 import { assertInline, commitInline } from "./inline-commit-rules.ts"
-import { type InlineIdentity } from "./inline-id.ts"
+import { identityField } from "./inline-id.ts"
 import {
   applyPack,
   type HeldPack,
+  heldPackField,
   type InlineEffect,
   type InlineEntry,
   inlineEntryField,
   InlineOverlay,
   inlineSegmentOf,
   type InlineState,
-  type InlineView,
   placeInPack,
-  UnpackedEntries
+  UnpackedEntries,
+  type UnpackedView
 } from "./inline-runs.ts"
-import { ADDRESS_FIELDS } from "#core/log/format/run-ref.ts"
 import {
   readCommittedRuns,
   readRunSummaries,
   writeCommittedRuns,
   writeRunSummaries
 } from "../segments/segment-bytes.ts"
+import { type Tagged, type Verdict } from "#core/log/format/kinds.ts"
 
 export interface PackRuns {
   readonly kind: "pack-runs"
@@ -87,25 +78,14 @@ export interface PackRuns {
 export type PackRunsResult = Verdict<"packed" | "overtaken" | "too-late">
 
 /** Follows the `runs-packed` effect of its pack. */
-interface PackDeferred extends DeferredPack {
-  readonly kind: "pack-deferred"
-}
+type PackDeferred = Tagged<"pack-deferred", typeof deferredPackField>
 
 /** Reports that a deferred pack has reached its quorum. Any other pack is ignored, so the command is safe to repeat. */
-export interface ConfirmPack {
-  readonly kind: "confirm-pack"
-  readonly segmentId: Uuid
-  readonly ackedBuckets: ReadonlyArray<string>
-}
+export type ConfirmPack = Tagged<"confirm-pack", typeof writtenPackField>
 
-interface PackWritten extends Omit<ConfirmPack, "kind"> {
-  readonly kind: "pack-written"
-}
+const writtenPackField = record({ segmentId: uuid("segment id"), ackedBuckets: ackedBucketsField })
+type PackWritten = Tagged<"pack-written", typeof writtenPackField>
 
-const identityField = record<InlineIdentity>({
-  segmentId: uuid("inline commit's id"),
-  createdAtMs: number("creation time")
-})
 const previousIdField = optional("previous commit", uuid("previous commit's id"))
 
 const commitField: Field<Omit<CommitInline, "kind">> = {
@@ -139,8 +119,6 @@ const runsField: Field<Omit<RunsInlined, "kind">> = {
   }
 }
 
-const deferredPack = { ...ADDRESS_FIELDS, bytes: byteArray("deferred pack") }
-
 const unpackedField = list("entries with inline runs", 2, inlineEntryField)
 
 const UNPACKED_SECTION: FixedSection<ReadonlyArray<InlineEntry>, InlineState> = {
@@ -153,7 +131,7 @@ const UNPACKED_SECTION: FixedSection<ReadonlyArray<InlineEntry>, InlineState> = 
 
 const DEFERRED_PACKS_SECTION: Section<HeldPack, InlineState> = {
   tag: 3,
-  items: list("deferred packs", 20, record<HeldPack>({ seq: number("pack's seq"), ...deferredPack })),
+  items: list("deferred packs", 20, heldPackField),
   capture: (state) => [...state.unpacked.deferred.values()],
   restore: ({ unpacked }, packs) => {
     unpacked.deferred.clear()
@@ -165,9 +143,7 @@ const INLINE_RECORDS_SECTION: Section<number, InlineState> = {
   tag: 4,
   items: list("seqs of inline records", 1, number("seq of the last inline records")),
   capture: ({ unpacked: { lastRecordsSeq } }) => (lastRecordsSeq === 0 ? [] : [lastRecordsSeq]),
-  restore: ({ unpacked }, [seq = 0]) => {
-    unpacked.lastRecordsSeq = seq
-  }
+  restore: ({ unpacked }, [seq = 0]) => void (unpacked.lastRecordsSeq = seq)
 }
 
 const assertPack = (pack: Pack): void => {
@@ -203,7 +179,7 @@ export const INLINE: LogFeature<{
     | Local<ConfirmPack, Verdict<"confirmed">>
   effects: RunsInlined | InlineCommitted | InlineDeclined | RunsPacked | PackDeferred | PackWritten
   state: InlineState
-  view: InlineView
+  view: { readonly unpacked: UnpackedView }
   overlay: Pick<SharedOverlay, "inline">
 }> = {
   commands: {
@@ -271,7 +247,7 @@ export const INLINE: LogFeature<{
     "runs-packed": {
       number: 31,
       level,
-      fields: record({ pack: packField }),
+      fields: runsPackedField,
       check: (overlay, { pack }) => {
         placeInPack(overlay.applied, pack)
         const [{ firstSeq, throughSeq }, { firstUnpackedSeq }] = [pack, overlay.inline]
@@ -314,15 +290,13 @@ export const INLINE: LogFeature<{
     "pack-deferred": {
       number: 55,
       level,
-      fields: record(deferredPack),
-      check: nothingToCheck,
+      fields: deferredPackField,
       apply: ({ unpacked, seq }, pack) => unpacked.defer(seq, pack)
     },
     "pack-written": {
       number: 56,
       level,
-      fields: record({ segmentId: uuid("segment id"), ackedBuckets: ackedBucketsField }),
-      check: nothingToCheck,
+      fields: writtenPackField,
       apply: ({ unpacked }, { segmentId }) => void unpacked.deferred.delete(segmentId)
     }
   },

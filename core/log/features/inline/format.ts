@@ -14,13 +14,13 @@
  * collection therefore never see an inline run.
  */
 import { blockOffsetsField } from "#core/log/format/batch-bytes.ts"
-import { list, number, record, text, topic, type ValueOf } from "#core/log/format/field.ts"
+import { byteArray, list, number, record, text, topic, type ValueOf } from "#core/log/format/field.ts"
 import { ADDRESS_FIELDS } from "#core/log/format/run-ref.ts"
-import { type SegmentAddress } from "#core/segment/segment-key.ts"
 import { type Uuid } from "#core/model/uuid.ts"
 import { type InlineIdentity } from "./inline-id.ts"
 import { type CommittedRun } from "#core/log/format/run.ts"
 import { type RunSummary } from "#core/segment/run-summary.ts"
+import { type Tagged } from "#core/log/format/kinds.ts"
 
 export { isPackId, packIdOf } from "#core/segment/segment-id.ts"
 
@@ -63,7 +63,6 @@ const packedPartitionField = record({
   byteOffset: number("packed partition's byte offset"),
   byteLength: number("packed partition's byte length")
 })
-export type PackedPartition = ValueOf<typeof packedPartitionField>
 
 export const ackedBucketsField = list("acked buckets", 1, text("acked bucket"))
 
@@ -81,11 +80,9 @@ export const packField = record({
 })
 export type Pack = ValueOf<typeof packField>
 
-export interface RunsPacked {
-  readonly kind: "runs-packed"
-  readonly pack: Pack
-}
+export const runsPackedField = record({ pack: packField })
+export type RunsPacked = Tagged<"runs-packed", typeof runsPackedField>
 
-export interface DeferredPack extends SegmentAddress {
-  readonly bytes: Uint8Array
-}
+export const DEFERRED_PACK_FIELDS = { ...ADDRESS_FIELDS, bytes: byteArray("deferred pack") }
+export const deferredPackField = record(DEFERRED_PACK_FIELDS)
+export type DeferredPack = ValueOf<typeof deferredPackField>

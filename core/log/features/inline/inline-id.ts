@@ -9,11 +9,13 @@
  */
 import { type Uuid, withVersion } from "#core/model/uuid.ts"
 import { AT_BASE_OFFSET, AT_LEADER_EPOCH } from "#core/records/batch-header.ts"
+import { number, record, uuid, type ValueOf } from "#core/log/format/field.ts"
 
-export interface InlineIdentity {
-  readonly segmentId: Uuid
-  readonly createdAtMs: number
-}
+export const identityField = record({
+  segmentId: uuid("inline commit's id"),
+  createdAtMs: number("creation time")
+})
+export type InlineIdentity = ValueOf<typeof identityField>
 
 const PART_DIGITS = 12
 

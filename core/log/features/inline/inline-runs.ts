@@ -3,7 +3,7 @@ import { number, record, type ValueOf } from "#core/log/format/field.ts"
 import { assert } from "#core/model/assert.ts"
 import { UUID_ZERO, type Uuid } from "#core/model/uuid.ts"
 import { combineCrc32c } from "#core/records/crc32c-combine.ts"
-import { type DeferredPack, type InlineCommitted, type Pack, type RunsInlined } from "./format.ts"
+import { DEFERRED_PACK_FIELDS, type DeferredPack, type InlineCommitted, type Pack, type RunsInlined } from "./format.ts"
 import { type RunRef, type SegmentRef } from "#core/log/format/run-ref.ts"
 import { type PartitionLog } from "#core/log/state/partition-log.ts"
 import { partitionKeyOf } from "#core/log/format/partition.ts"
@@ -25,9 +25,8 @@ export const inlineEntryField = record({
 export type InlineEntry = ValueOf<typeof inlineEntryField>
 
 /** A deferred pack, with the seq of the entry that deferred it. */
-export interface HeldPack extends DeferredPack {
-  readonly seq: number
-}
+export const heldPackField = record({ seq: number("pack's seq"), ...DEFERRED_PACK_FIELDS })
+export type HeldPack = ValueOf<typeof heldPackField>
 
 export class UnpackedEntries {
   /** The total size of the entries' inline runs, which every agent holds in memory. */
@@ -88,12 +87,8 @@ export interface UnpackedView extends Readonly<Omit<UnpackedEntries, "add" | "de
   readonly deferred: ReadonlyMap<Uuid, HeldPack>
 }
 
-export interface InlineView {
+export interface InlineState {
   /** The entries whose inline runs have not been packed yet, and the deferred packs. */
-  readonly unpacked: UnpackedView
-}
-
-export interface InlineState extends InlineView {
   readonly unpacked: UnpackedEntries
 }
 

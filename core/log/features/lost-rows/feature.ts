@@ -6,7 +6,6 @@
 import { type DecideContext, type Internal, type LogFeature } from "../feature.ts"
 import { RUN_BYTES_MAX } from "../segments/segment-check.ts"
 import { assertPartition, EFFECT_BYTES_MAX } from "#core/log/format/checks.ts"
-import { type Verdict } from "#core/log/format/field.ts"
 import { BATCH_HEADER_BYTES } from "#core/records/batch-header.ts"
 import { type TopicPartition } from "#core/log/format/partition.ts"
 import { type CommittedRun } from "#core/log/format/run.ts"
@@ -14,6 +13,8 @@ import { logLimits } from "#core/log/limits.ts"
 import { assert } from "#core/model/assert.ts"
 import { buildEmptyBatch } from "#core/records/build-batch.ts"
 import { crc32c } from "#core/records/crc32c.ts"
+import { type Verdict } from "#core/log/format/kinds.ts"
+import { emitMarkerRuns } from "../transactions/transaction-rules.ts"
 
 /**
  * Advances the end offsets of partitions past every offset that lost rows can have assigned.
@@ -40,7 +41,8 @@ const assertSkip = ({ partitions, count }: SkipOffsets): void => {
   partitions.forEach(assertPartition)
 }
 
-const skipOffsets = ({ overlay, emit, databaseMs }: DecideContext, { partitions, count }: SkipOffsets): void => {
+const skipOffsets = (context: DecideContext, { partitions, count }: SkipOffsets): Verdict<"skipped"> => {
+  const { overlay } = context
   const batches = [{ offsetCount: count, maxTimestampMs: -1, producerId: -1, producerEpoch: -1, baseSequence: -1 }]
   const stored: Array<Buffer> = []
   const runs: Array<CommittedRun> = []
@@ -57,11 +59,8 @@ const skipOffsets = ({ overlay, emit, databaseMs }: DecideContext, { partitions,
     stored.push(batch)
     runs.push({ topicId, partition: index, ...place, ...offsets, timestampType: "create", batches, excluded: [] })
   }
-  if (runs.length === 0) return
-  const bytes = Buffer.concat(stored)
-  overlay.inline.markerCount += runs.length
-  overlay.inline.addBytes(bytes.length)
-  emit({ kind: "runs-inlined", appendTimeMs: databaseMs, bytes, runs })
+  emitMarkerRuns(context, runs, Buffer.concat(stored))
+  return { result: "skipped" }
 }
 
 /** The run of a skipped range, with its batch's summary and bytes. */
@@ -73,10 +72,7 @@ export const LOST_ROWS: LogFeature<{ commands: Internal<SkipOffsets, Verdict<"sk
       route: "internal",
       check: assertSkip,
       bytesMax: ({ partitions }) => EFFECT_BYTES_MAX + partitions.length * SKIP_BYTES_MAX,
-      decide: (context, command) => {
-        skipOffsets(context, command)
-        return { result: "skipped" }
-      }
+      decide: skipOffsets
     }
   },
   effects: {}

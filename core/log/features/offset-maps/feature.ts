@@ -3,48 +3,42 @@
  * Several agents may do the same work, and any of them may be frozen, so each command states what it expects to find.
  */
 import { type DecideContext, type LogFeature, type Section, type Sent, type SharedOverlay } from "../feature.ts"
-import { assertCounts, assertTopicId, nothingToCheck } from "#core/log/format/checks.ts"
-import { list, number, record, text, type Verdict, verdict, type ValueOf } from "#core/log/format/field.ts"
+import { assertCounts, assertTopicId } from "#core/log/format/checks.ts"
+import { list, number, record, text, type ValueOf } from "#core/log/format/field.ts"
 import { FEATURE_LEVELS } from "#core/log/format/format-level.ts"
 import { PARTITION_FIELDS, type TopicPartition } from "#core/log/format/partition.ts"
-import { type CarryStep } from "#core/segment/run-summary.ts"
 import { copiedAtSeqOf, copiedMarkOf } from "#core/model/copied-offset.ts"
 import {
-  jumpsField,
   type LateRecordsCarried,
   type OffsetMap,
+  offsetMapField,
   OffsetMaps,
   type OffsetMapsState,
-  type OffsetMapsView,
-  type PagedRange
+  pagedRangeField
 } from "./offset-maps.ts"
 import { assertCarryStep, CARRY_STEP_BYTES_MAX, carryStepField, isNextCarryStep, takeCarryStep } from "./carry-over.ts"
+import { type Tagged, type Verdict, verdict } from "#core/log/format/kinds.ts"
 
 /** Drops jumps from the log state, after they were written to pages. Page numbers only move forward. */
-export interface PageJumps {
-  readonly kind: "page-jumps"
-  readonly ranges: ReadonlyArray<PagedRange>
-}
+const pagedRanges = record({ ranges: list("paged ranges", 19, pagedRangeField) })
+export type PageJumps = Tagged<"page-jumps", typeof pagedRanges>
+
+/** Identifies one commit of a group's offset. */
+const fedOffset = record({ ...PARTITION_FIELDS, offset: number("offset"), committedAtMs: number("commit time") })
+export type FedOffset = ValueOf<typeof fedOffset>
 
 /**
  * Marks committed offsets as copied (core/model/copied-offset.ts), because the source has received them. The sequencer
  * skips an offset that a client has committed again since.
  */
-export interface MarkFedOffsets {
-  readonly kind: "mark-fed-offsets"
-  readonly groups: ReadonlyArray<{ readonly groupId: string; readonly offsets: ReadonlyArray<FedOffset> }>
-}
+const fedOffsetsField = record({
+  groups: list("groups", 2, record({ groupId: text("group id"), offsets: list("offsets", 19, fedOffset) }))
+})
+export type MarkFedOffsets = Tagged<"mark-fed-offsets", typeof fedOffsetsField>
 
 /** A step without records to carry over. A step with records is part of their run (`RunSummary.carried`). */
-export interface SkipLateRecords extends TopicPartition {
-  readonly kind: "skip-late-records"
-  readonly step: CarryStep
-}
-
-interface JumpsPaged {
-  readonly kind: "jumps-paged"
-  readonly ranges: ReadonlyArray<PagedRange>
-}
+const skipLateRecordsField = record({ ...PARTITION_FIELDS, step: carryStepField })
+export type SkipLateRecords = Tagged<"skip-late-records", typeof skipLateRecordsField>
 
 /** An upper bound for one encoded item of a command: a topic id and four numbers. */
 const ITEM_BYTES_MAX = 48
@@ -74,42 +68,18 @@ const assertItem = ({ topicId, ...numbers }: TopicPartition): void => {
   assertCounts(numbers)
 }
 
-const pagedRange = { ...PARTITION_FIELDS, firstPage: number("first page"), nextPage: number("next page") }
-const pagedRanges = record({ ranges: list("paged ranges", 19, record<PagedRange>(pagedRange)) })
-
-/** Identifies one commit of a group's offset. */
-const fedOffset = record({
-  ...PARTITION_FIELDS,
-  offset: number("offset"),
-  committedAtMs: number("commit time")
-})
-export type FedOffset = ValueOf<typeof fedOffset>
-const detour = record({ offset: number("detour's offset"), sourceOffset: number("detour's source offset") })
-
 const OFFSET_MAPS_SECTION: Section<OffsetMap, OffsetMapsState> = {
   tag: 18,
-  items: list(
-    "offset maps",
-    24,
-    record<OffsetMap>({
-      ...pagedRange,
-      jumps: jumpsField,
-      carriedOffset: number("carried offset"),
-      detours: list("detours", 2, detour)
-    })
-  ),
+  items: list("offset maps", 24, offsetMapField),
   capture: (state) => state.offsetMaps.capture(),
   restore: (state, maps) => state.offsetMaps.replaceWith(maps)
 }
 
 export const OFFSET_MAPS: LogFeature<{
-  commands:
-    | Sent<PageJumps, Verdict<"done">>
-    | Sent<MarkFedOffsets, Verdict<"done">>
-    | Sent<SkipLateRecords, Verdict<"skipped" | "notNext">>
-  effects: JumpsPaged | LateRecordsCarried
+  commands: Sent<PageJumps | MarkFedOffsets, Verdict<"done">> | Sent<SkipLateRecords, Verdict<"skipped" | "notNext">>
+  effects: Tagged<"jumps-paged", typeof pagedRanges> | LateRecordsCarried
   state: OffsetMapsState
-  view: OffsetMapsView
+  view: { readonly offsetMaps: Pick<OffsetMaps, "get"> }
   overlay: Pick<SharedOverlay, "carriedOffsets">
 }> = {
   commands: {
@@ -126,9 +96,7 @@ export const OFFSET_MAPS: LogFeature<{
     },
     "mark-fed-offsets": {
       number: 71,
-      fields: record({
-        groups: list("groups", 2, record({ groupId: text("group id"), offsets: list("offsets", 19, fedOffset) }))
-      }),
+      fields: fedOffsetsField,
       result: verdict("done"),
       check: ({ groups }) => groups.flatMap(({ offsets }) => offsets).forEach(assertItem),
       // The effects repeat the offsets' metadata, so the sender limits the number of offsets.
@@ -144,7 +112,7 @@ export const OFFSET_MAPS: LogFeature<{
     },
     "skip-late-records": {
       number: 72,
-      fields: record({ ...PARTITION_FIELDS, step: carryStepField }),
+      fields: skipLateRecordsField,
       result: verdict("skipped", "notNext"),
       check: ({ topicId, partition, step }) => {
         assertItem({ topicId, partition })
@@ -163,14 +131,12 @@ export const OFFSET_MAPS: LogFeature<{
       number: 70,
       level: FEATURE_LEVELS.sourceWrites,
       fields: pagedRanges,
-      check: nothingToCheck,
       apply: ({ offsetMaps }, { ranges }) => ranges.forEach((range) => offsetMaps.page(range))
     },
     "late-records-carried": {
       number: 72,
       level: FEATURE_LEVELS.sourceWrites,
       fields: record({ ...PARTITION_FIELDS, step: carryStepField, endOffset: number("end offset") }),
-      check: nothingToCheck,
       apply: ({ offsetMaps }, effect) => offsetMaps.carry(effect)
     }
   },

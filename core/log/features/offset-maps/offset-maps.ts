@@ -19,8 +19,8 @@ import { type Uuid } from "#core/model/uuid.ts"
 import { type PromotionRecord, shiftOf, termOf, termStartOf } from "../ownership/topic-ownership.ts"
 import { type TopicState } from "#core/log/state/topic-state.ts"
 import { type FeedAdvanced, type OffsetPair } from "../feeds/feed-progress.ts"
-import { type Field } from "#core/log/format/field.ts"
-import { type TopicPartition } from "#core/log/format/partition.ts"
+import { type Field, list, number, record, type ValueOf } from "#core/log/format/field.ts"
+import { PARTITION_FIELDS, type TopicPartition } from "#core/log/format/partition.ts"
 import { type CarryStep } from "#core/segment/run-summary.ts"
 import { PartitionMap } from "#core/log/state/partition-map.ts"
 
@@ -28,10 +28,9 @@ import { PartitionMap } from "#core/log/state/partition-map.ts"
 export type Jumps = ReadonlyArray<number>
 
 /** The database holds the pages of a partition's offset map from `firstPage` up to `nextPage`. */
-export interface PagedRange extends TopicPartition {
-  readonly firstPage: number
-  readonly nextPage: number
-}
+const PAGED_RANGE_FIELDS = { ...PARTITION_FIELDS, firstPage: number("first page"), nextPage: number("next page") }
+export const pagedRangeField = record(PAGED_RANGE_FIELDS)
+export type PagedRange = ValueOf<typeof pagedRangeField>
 
 export interface LateRecordsCarried extends TopicPartition {
   readonly kind: "late-records-carried"
@@ -59,16 +58,19 @@ export const jumpsField: Field<Jumps> = {
  * Late records that were carried over. They start at `sourceOffset` at the source, but follow the records that this
  * cluster had received in the meantime. A group below `offset` in this cluster has not consumed all of them.
  */
-export type Detour = OffsetPair
+const detourField = record({ offset: number("detour's offset"), sourceOffset: number("detour's source offset") })
+export type Detour = ValueOf<typeof detourField>
 
-export interface OffsetMap extends PagedRange {
+export const offsetMapField = record({
+  ...PAGED_RANGE_FIELDS,
   /** The jumps from the start of page `nextPage` on. The list is never empty. */
-  readonly jumps: Jumps
+  jumps: jumpsField,
   /** The source offset at which the last step of a carry-over ended, or 0. */
-  readonly carriedOffset: number
+  carriedOffset: number("carried offset"),
   /** In ascending order. */
-  readonly detours: ReadonlyArray<Detour>
-}
+  detours: list("detours", 2, detourField)
+})
+export type OffsetMap = ValueOf<typeof offsetMapField>
 
 /** This number is part of the stored format. */
 export const JUMPS_PER_PAGE = 256
@@ -80,12 +82,8 @@ export const residentJumpsOf = ({ jumps }: OffsetMap): number => jumps.length / 
 /** Returns the number of pages that could be written. A page ends with the first jump of the next page. */
 export const fullPagesOf = (map: OffsetMap): number => Math.floor((residentJumpsOf(map) - 1) / JUMPS_PER_PAGE)
 
-export interface OffsetMapsView {
+export interface OffsetMapsState {
   /** How the offsets of promoted topics correspond to those at their mirrors' sources. */
-  readonly offsetMaps: Pick<OffsetMaps, "get">
-}
-
-export interface OffsetMapsState extends OffsetMapsView {
   readonly offsetMaps: OffsetMaps
 }
 

@@ -1,46 +1,27 @@
 /** Declares the command that notes a step of the offsets that a mirror writes to its source [pure]. */
 import { type LogFeature, type Section, type Sent } from "../feature.ts"
-import {
-  always,
-  assertPartition,
-  EFFECT_BYTES_MAX,
-  nothingToCheck,
-  OFFSET_BYTES_MAX,
-  stringBytesMax
-} from "#core/log/format/checks.ts"
-import { list, number, oneOf, optional, record, text, uuid, type Verdict, verdict } from "#core/log/format/field.ts"
-import { PARTITION_FIELDS } from "#core/log/format/partition.ts"
+import { always, assertPartition, EFFECT_BYTES_MAX, OFFSET_BYTES_MAX, stringBytesMax } from "#core/log/format/checks.ts"
+import { list } from "#core/log/format/field.ts"
 import { assert, assertCount } from "#core/model/assert.ts"
 import { isUuid } from "#core/model/uuid.ts"
 import {
   type ListedWrite,
+  listedWriteField,
   OFFSET_WRITES_FORMAT,
   type OffsetWrite,
   OffsetWrites,
   type OffsetWritesNoted,
   type OffsetWritesView,
-  WRITE_STEPS
+  writesNotedField,
+  writesStepField
 } from "./offset-writes.ts"
+import { type Tagged, type Verdict, verdict } from "#core/log/format/kinds.ts"
 
 /** A delayed repetition can list a write again, which then ends after another check of the source. */
-export interface NoteOffsetWrites extends Pick<OffsetWritesNoted, "step" | "writes"> {
-  readonly kind: "note-offset-writes"
-}
+export type NoteOffsetWrites = Tagged<"note-offset-writes", typeof writesStepField>
 
 interface OffsetWritesState {
   readonly offsetWrites: OffsetWrites
-}
-
-const WRITE_FIELDS = {
-  groupId: text("group id"),
-  ...PARTITION_FIELDS,
-  writeId: uuid("write id"),
-  sourceOffset: number("source offset")
-}
-
-const STEP_FIELDS = {
-  step: oneOf("step of offset writes", WRITE_STEPS),
-  writes: list("offset writes", 35, record<OffsetWrite>(WRITE_FIELDS))
 }
 
 export const writeBytesMax = ({ groupId }: OffsetWrite): number => stringBytesMax(groupId) + OFFSET_BYTES_MAX
@@ -53,16 +34,7 @@ const assertWrite = (write: OffsetWrite): void => {
 
 const OFFSET_WRITES_SECTION: Section<ListedWrite, OffsetWritesState> = {
   tag: 23,
-  items: list(
-    "offset writes",
-    38,
-    record<ListedWrite>({
-      ...WRITE_FIELDS,
-      listedSeq: number("write's first entry"),
-      listedAtMs: number("write's time"),
-      storedSeq: optional("whether the write is stored", number("write's second entry"))
-    })
-  ),
+  items: list("offset writes", 38, listedWriteField),
   capture: ({ offsetWrites }) => offsetWrites.capture(),
   restore: ({ offsetWrites }, writes) => offsetWrites.replaceWith(writes)
 }
@@ -76,7 +48,7 @@ export const OFFSET_WRITES: LogFeature<{
   commands: {
     "note-offset-writes": {
       number: 77,
-      fields: record(STEP_FIELDS),
+      fields: writesStepField,
       result: verdict("noted"),
       check: ({ writes }) => writes.forEach(assertWrite),
       bytesMax: ({ writes }) => writes.reduce((bytes, write) => bytes + writeBytesMax(write), EFFECT_BYTES_MAX),
@@ -91,8 +63,7 @@ export const OFFSET_WRITES: LogFeature<{
     "offset-writes-noted": {
       number: 77,
       level: OFFSET_WRITES_FORMAT.level,
-      fields: record({ ...STEP_FIELDS, atMs: number("time") }),
-      check: nothingToCheck,
+      fields: writesNotedField,
       apply: ({ offsetWrites }, effect, { row }) => offsetWrites.apply(effect, row.seq)
     }
   },

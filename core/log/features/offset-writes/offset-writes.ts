@@ -10,10 +10,11 @@
  *     stored     after the response                             has stored it, and has replaced the earlier stored ones
  *     ended      after a refusal, or a check of the source      does not need a correction for this write
  */
-import { partitionKeyOf, type TopicPartition } from "#core/log/format/partition.ts"
+import { PARTITION_FIELDS, partitionKeyOf, type TopicPartition } from "#core/log/format/partition.ts"
 import { logLimits } from "#core/log/limits.ts"
 import { BoundedMap } from "#core/model/collections/bounded-map.ts"
-import { type Uuid } from "#core/model/uuid.ts"
+import { list, number, oneOf, optional, record, text, uuid, type ValueOf } from "#core/log/format/field.ts"
+import { type Tagged } from "#core/log/format/kinds.ts"
 
 export const OFFSET_WRITES_FORMAT = { level: 6 }
 
@@ -26,25 +27,29 @@ export interface GroupPartition extends TopicPartition {
 
 export const groupPartitionKeyOf = (place: GroupPartition): string => `${partitionKeyOf(place)}/${place.groupId}`
 
-export interface OffsetWrite extends GroupPartition {
+const WRITE_FIELDS = {
+  groupId: text("group id"),
+  ...PARTITION_FIELDS,
   /** The writes to different partitions may share an id. */
-  readonly writeId: Uuid
-  readonly sourceOffset: number
+  writeId: uuid("write id"),
+  sourceOffset: number("source offset")
 }
+const writeField = record(WRITE_FIELDS)
+export type OffsetWrite = ValueOf<typeof writeField>
 
-export interface ListedWrite extends OffsetWrite {
-  readonly listedSeq: number
-  readonly listedAtMs: number
+export const listedWriteField = record({
+  ...WRITE_FIELDS,
+  listedSeq: number("write's first entry"),
+  listedAtMs: number("write's time"),
   /** It is undefined while the outcome is unknown. */
-  readonly storedSeq: number | undefined
-}
+  storedSeq: optional("whether the write is stored", number("write's second entry"))
+})
+export type ListedWrite = ValueOf<typeof listedWriteField>
 
-export interface OffsetWritesNoted {
-  readonly kind: "offset-writes-noted"
-  readonly step: WriteStep
-  readonly writes: ReadonlyArray<OffsetWrite>
-  readonly atMs: number
-}
+const STEP_FIELDS = { step: oneOf("step of offset writes", WRITE_STEPS), writes: list("offset writes", 35, writeField) }
+export const writesStepField = record(STEP_FIELDS)
+export const writesNotedField = record({ ...STEP_FIELDS, atMs: number("time") })
+export type OffsetWritesNoted = Tagged<"offset-writes-noted", typeof writesNotedField>
 
 export type OffsetWritesView = Pick<OffsetWrites, "at" | "has" | "copy">
 

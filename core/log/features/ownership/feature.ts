@@ -7,14 +7,8 @@
  * that has forwarded a batch therefore claims the producer, so that `max.producers.per.principal` applies.
  */
 import { type LogFeature, type Sent } from "../feature.ts"
-import {
-  assertIdentity,
-  assertOwner,
-  assertPartition,
-  EFFECT_BYTES_MAX,
-  nothingToCheck
-} from "#core/log/format/checks.ts"
-import { list, number, record, type Verdict, verdict } from "#core/log/format/field.ts"
+import { assertIdentity, assertOwner, assertPartition, EFFECT_BYTES_MAX } from "#core/log/format/checks.ts"
+import { list, number, record } from "#core/log/format/field.ts"
 import { FEATURE_LEVELS } from "#core/log/format/format-level.ts"
 import { type ProducerClaim } from "#core/log/state/producer-states.ts"
 import { decodeOwnership } from "#core/model/mirror-config.ts"
@@ -22,17 +16,7 @@ import { LOCAL, type TopicOwnership } from "#core/model/ownership.ts"
 import { type Uuid } from "#core/model/uuid.ts"
 import { ownershipOf, type OwnershipOverlay } from "./topic-ownership.ts"
 import { PARTITION_FIELDS } from "#core/log/format/partition.ts"
-
-/** A claim has no effect on a producer that has an owner, or on a topic that is not a mirror topic. */
-export interface ClaimProducers {
-  readonly kind: "claim-producers"
-  readonly claims: ReadonlyArray<ProducerClaim>
-}
-
-export interface ProducersClaimed {
-  readonly kind: "producers-claimed"
-  readonly claims: ReadonlyArray<ProducerClaim>
-}
+import { type Tagged, type Verdict, verdict } from "#core/log/format/kinds.ts"
 
 const CLAIM_BYTES_MIN = 20
 const CLAIM_BYTES_MAX = 48
@@ -46,9 +30,12 @@ const claimField = record<ProducerClaim>({
 
 const claimsField = record({ claims: list("claims", CLAIM_BYTES_MIN, claimField) })
 
+/** A claim has no effect on a producer that has an owner, or on a topic that is not a mirror topic. */
+export type ClaimProducers = Tagged<"claim-producers", typeof claimsField>
+
 export const OWNERSHIP: LogFeature<{
   commands: Sent<ClaimProducers, Verdict<"claimed">>
-  effects: ProducersClaimed
+  effects: Tagged<"producers-claimed", typeof claimsField>
   overlay: OwnershipOverlay
 }> = {
   commands: {
@@ -79,7 +66,6 @@ export const OWNERSHIP: LogFeature<{
       number: 60,
       level: FEATURE_LEVELS.sourceWrites,
       fields: claimsField,
-      check: nothingToCheck,
       apply: (state, { claims }) => {
         for (const claim of claims) {
           const partition = state.topicById(claim.topicId)?.partitions[claim.partition]

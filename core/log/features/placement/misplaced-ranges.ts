@@ -12,19 +12,26 @@
  * topic. Such a range lists `SHARED_SEGMENTS` beside the target.
  */
 import { logLimits } from "#core/log/limits.ts"
+import { list, number, record, text, type ValueOf } from "#core/log/format/field.ts"
 
 /** The offsets [baseOffset, nextOffset), and their byte positions. The positions serve only to report progress. */
-export interface OffsetSpan {
-  readonly baseOffset: number
-  readonly nextOffset: number
-  readonly basePosition: number
-  readonly nextPosition: number
+export const SPAN_FIELDS = {
+  baseOffset: number("range's base offset"),
+  nextOffset: number("range's next offset"),
+  basePosition: number("range's base position"),
+  nextPosition: number("range's next position")
 }
+const spanField = record(SPAN_FIELDS)
+export type OffsetSpan = ValueOf<typeof spanField>
 
-export interface MisplacedRange extends OffsetSpan {
+export const bucketSetsField = list("bucket sets of a move", 1, text("bucket set of a move"))
+
+export const misplacedRangeField = record({
+  ...SPAN_FIELDS,
   /** The bucket sets that may hold records of the range, sorted by name. */
-  readonly bucketSets: ReadonlyArray<string>
-}
+  bucketSets: bucketSetsField
+})
+export type MisplacedRange = ValueOf<typeof misplacedRangeField>
 
 /** The ranges of one partition, in offset order. They do not overlap. */
 export type MisplacedRanges = ReadonlyArray<MisplacedRange>

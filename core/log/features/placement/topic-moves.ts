@@ -13,13 +13,15 @@ import { type RewritePlan, spansOf } from "../rewrites/format.ts"
 import { bucketSetOfTopic, QUORUM_SET, regionOfLocalSet } from "#core/model/topic-placement.ts"
 import { type Uuid } from "#core/model/uuid.ts"
 import {
+  bucketSetsField,
   bytesOfRanges,
+  misplacedRangeField,
   type MisplacedRanges,
   type OffsetSpan,
   withNewTarget,
   withoutSpan,
-  withStoredSpan,
-  withSharedSpan
+  withSharedSpan,
+  withStoredSpan
 } from "./misplaced-ranges.ts"
 import { type Configured } from "../configs/format.ts"
 import { type SegmentRef } from "#core/log/format/run-ref.ts"
@@ -27,30 +29,41 @@ import { type CommittedRun } from "#core/log/format/run.ts"
 import { type BaseState, type BaseView } from "#core/log/state/base-state.ts"
 import { type PartitionState, type TopicState } from "#core/log/state/topic-state.ts"
 import { type TopicPartition } from "#core/log/format/partition.ts"
+import { type Field, list, number, pair, record, uuid, type ValueOf } from "#core/log/format/field.ts"
 
 /** Identifies one state of a move. */
-export interface MoveVersion {
-  readonly topicId: Uuid
+export const moveVersionField = record({
+  topicId: uuid("moved topic"),
   /** See `TopicMove.changedSeq`. */
-  readonly changedSeq: number
-}
+  changedSeq: number("seq of a move")
+})
+export type MoveVersion = ValueOf<typeof moveVersionField>
 
 /** Offsets of a partition that are in the same segments as another topic's old copies, and their byte positions. */
 export interface SharedRange extends TopicPartition, OffsetSpan {}
 
-export interface TopicMove extends MoveVersion {
-  /** The log's time when the placement last changed, or when misplaced records appeared. */
-  readonly startedAtMs: number
-  /** The last entry that changed the move, and the log's time then. No later segment holds an old copy. */
-  readonly changedSeq: number
-  readonly changedAtMs: number
-  /** The bucket sets that may hold misplaced records or old copies, sorted by name. */
-  readonly sources: ReadonlyArray<string>
-  /** The misplaced bytes that rewrites have copied to the target since `startedAtMs`. */
-  readonly copiedBytes: number
-  /** The misplaced offsets by partition number. A partition without any is absent. */
-  readonly misplaced: ReadonlyMap<number, MisplacedRanges>
+const rangesField = list("misplaced ranges", 5, misplacedRangeField)
+const partitionsField = list("moving partitions", 2, pair(number("moving partition"), rangesField))
+const misplacedField: Field<ReadonlyMap<number, MisplacedRanges>> = {
+  write: (writer, misplaced, topicIds) => partitionsField.write(writer, [...misplaced], topicIds),
+  read: (reader, topicIds) => new Map(partitionsField.read(reader, topicIds))
 }
+
+export const moveField = record({
+  topicId: uuid("moving topic"),
+  /** The log's time when the placement last changed, or when misplaced records appeared. */
+  startedAtMs: number("start of a move"),
+  /** The last entry that changed the move, and the log's time then. No later segment holds an old copy. */
+  changedSeq: number("seq of a move"),
+  changedAtMs: number("time of a move's last change"),
+  /** The bucket sets that may hold misplaced records or old copies, sorted by name. */
+  sources: bucketSetsField,
+  /** The misplaced bytes that rewrites have copied to the target since `startedAtMs`. */
+  copiedBytes: number("copied bytes"),
+  /** The misplaced offsets by partition number. A partition without any is absent. */
+  misplaced: misplacedField
+})
+export type TopicMove = ValueOf<typeof moveField>
 
 interface MutableMove extends TopicMove {
   changedSeq: number

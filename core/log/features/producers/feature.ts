@@ -2,16 +2,18 @@
 import { type Configured } from "../configs/format.ts"
 import { type DecideContext, type LogFeature, type Sent } from "../feature.ts"
 import { always, nothingToCheck, smallEffect } from "#core/log/format/checks.ts"
-import { number, record, resultCodec } from "#core/log/format/field.ts"
+import { record } from "#core/log/format/field.ts"
 import { baseOf, type Issuer, PRODUCER_IDS_RESOURCE } from "#core/log/state/producer-id-ranges.ts"
 import { assert } from "#core/model/assert.ts"
 import { limits } from "#core/model/limits.ts"
 import {
   type AllocateProducerIds,
+  blockField,
   expireProducers,
   type ProducerIdBlock,
   type ProducerIdsAllocated
 } from "./producers.ts"
+import { resultCodec } from "#core/log/format/kinds.ts"
 
 /** Returns the effects that move the ids to the base, and the next id after them. */
 export const buildMoveToBase = ({ clusterId, nextProducerId: first }: Pick<Issuer, "clusterId" | "nextProducerId">) => {
@@ -46,8 +48,6 @@ export const allocateProducerIds = ({ overlay, emit }: DecideContext, count: num
  * records.
  */
 const PRODUCER_EXPIRY_ENTRIES = 1_024
-
-const blockField = record<ProducerIdBlock>({ first: number("first producer id"), count: number("producer id count") })
 
 export const PRODUCERS: LogFeature<{
   commands: Sent<AllocateProducerIds, ProducerIdBlock>

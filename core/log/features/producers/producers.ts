@@ -7,20 +7,17 @@ import { NO_CONFIGS } from "#core/log/state/topic-log.ts"
 import { hasFeature } from "#core/log/format/format-level.ts"
 import { ALL_BROKERS } from "#core/log/format/resource.ts"
 import { type BaseState } from "#core/log/state/base-state.ts"
+import { number, record, type ValueOf } from "#core/log/format/field.ts"
+import { type Tagged } from "#core/log/format/kinds.ts"
 
 /** Reserves limits.producerIdBlock producer ids for the sender. */
 export interface AllocateProducerIds {
   readonly kind: "allocate-producer-ids"
 }
 
-export interface ProducerIdBlock {
-  readonly first: number
-  readonly count: number
-}
-
-export interface ProducerIdsAllocated extends ProducerIdBlock {
-  readonly kind: "producer-ids-allocated"
-}
+export const blockField = record({ first: number("first producer id"), count: number("producer id count") })
+export type ProducerIdBlock = ValueOf<typeof blockField>
+export type ProducerIdsAllocated = Tagged<"producer-ids-allocated", typeof blockField>
 
 /**
  * Returns the idle time after which producers expire. At format level 1 it is always the default, because some agents

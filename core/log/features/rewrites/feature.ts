@@ -6,93 +6,35 @@ import { isUuid } from "#core/model/uuid.ts"
 import { logLimits } from "#core/log/limits.ts"
 import { type RunRef } from "#core/log/format/run-ref.ts"
 import { SEGMENT_HEADER_BYTES } from "#core/segment/segment-format.ts"
-import { parametersField, type RewritePiece, pieceField } from "#core/log/state/generations.ts"
+import { type RewritePiece } from "#core/log/state/generations.ts"
 import { assertCounts, assertTopicId, isTime } from "#core/log/format/checks.ts"
-import { RUN_BYTES_MIN, RunReader, RunWriter } from "#core/log/format/run-codec.ts"
 import { type FixedSection, type LogFeature, type Sent, type SharedOverlay } from "../feature.ts"
-import { blockOffsetsField } from "#core/log/format/batch-bytes.ts"
-import { type Field, inOneSlice, list, number, oneOf, record, text, uuid, verdict } from "#core/log/format/field.ts"
+import { inOneSlice } from "#core/log/format/field.ts"
 import { FEATURE_LEVELS } from "#core/log/format/format-level.ts"
 import { assert } from "#core/model/assert.ts"
 import {
   type JoinedPiece,
   piecesOf,
   type Rewrite,
-  REWRITE_KINDS,
   REWRITE_RESULTS,
+  rewriteField,
   type RewritePlan,
   type RewriteResult,
   type RewriteStep,
   type RewriteStepped,
-  type WrittenOutput,
-  writtenOutputField
+  type WrittenOutput
 } from "./format.ts"
-import { applyStep, NO_REWRITES, type RewritesImage, RewritesOverlay, type RewritesState } from "./rewrites.ts"
-import { PARTITION_FIELDS, partitionKeyOf } from "#core/log/format/partition.ts"
+import {
+  applyStep,
+  NO_REWRITES,
+  rewritesField,
+  type RewritesImage,
+  RewritesOverlay,
+  type RewritesState
+} from "./rewrites.ts"
+import { partitionKeyOf } from "#core/log/format/partition.ts"
 import { sumOf } from "#core/model/collections/sum-of.ts"
-
-const outputsPlanField = record<Omit<RewritePlan, "joined">>({
-  kind: oneOf("kind of rewrite", REWRITE_KINDS),
-  createdAtMs: number("plan's time"),
-  bucketSet: text("bucket set"),
-  parameters: parametersField,
-  outputs: list("outputs", 17, record({ segmentId: uuid("output's id"), pieces: list("pieces", 22, pieceField) }))
-})
-
-const joinedField = list<JoinedPiece>("joined pieces", 23, {
-  write: (writer, piece, topicIds) => {
-    pieceField.write(writer, piece, topicIds)
-    writer.varint(piece.runs.length)
-    const runWriter = new RunWriter(writer)
-    for (const run of piece.runs) runWriter.run(run)
-  },
-  read: (reader, topicIds) => {
-    const piece = pieceField.read(reader, topicIds)
-    const runReader = new RunReader(reader)
-    const runs: Array<RunRef> = []
-    for (let left = reader.count("joined runs", RUN_BYTES_MIN); left > 0; left -= 1) {
-      runs.push(runReader.run(runs.at(-1)?.nextOffset ?? piece.baseOffset))
-    }
-    return { ...piece, runs }
-  }
-})
-
-const planField: Field<RewritePlan> = {
-  write: (writer, plan, topicIds) => {
-    outputsPlanField.write(writer, plan, topicIds)
-    if (plan.outputs.length === 0) joinedField.write(writer, plan.joined ?? [], topicIds)
-  },
-  read: (reader, topicIds) => {
-    const plan = outputsPlanField.read(reader, topicIds)
-    return plan.outputs.length > 0 ? plan : { ...plan, joined: joinedField.read(reader, topicIds) }
-  }
-}
-
-const writtenField = list("written outputs", 4, writtenOutputField)
-
-const stepName = oneOf("step", ["planned", "written", "sealed", "swapped", "ended", "dropped"] as const)
-
-/**
- * Encodes the steps of a rewrite. These bytes are stored in entries and checkpoints. Every step starts with its number
- * and the plan id. Only `planned` and `written` have further fields.
- */
-const stepField: Field<RewriteStep> = {
-  write: (writer, step, topicIds) => {
-    stepName.write(writer, step.name, topicIds)
-    writer.uuid(step.planId)
-    if (step.name === "planned") planField.write(writer, step.plan, topicIds)
-    if (step.name !== "written") return
-    writer.string(step.bucket)
-    writtenField.write(writer, step.outputs, topicIds)
-  },
-  read: (reader, topicIds) => {
-    const name = stepName.read(reader, topicIds)
-    const planId = reader.uuid("plan id")
-    if (name === "planned") return { name, planId, plan: planField.read(reader, topicIds) }
-    if (name !== "written") return { name, planId }
-    return { name, planId, bucket: reader.string("bucket"), outputs: writtenField.read(reader, topicIds) }
-  }
-}
+import { verdict } from "#core/log/format/kinds.ts"
 
 const NUMBER_BYTES_MAX = 8
 
@@ -190,43 +132,6 @@ const assertWritten = ({ segmentBytes, appendTimeMs, blockOffsets, runs }: Writt
   assert(isCut && isWhole && blockOffsets.length <= limits.segmentBlocksMax, "blocks must contain whole runs")
 }
 
-const buckets = list("buckets", 1, text("bucket"))
-
-const hidden = record({
-  ...PARTITION_FIELDS,
-  generations: list("hidden generations", 1, number("generation")),
-  offset: number("end of hidden pages")
-})
-
-export const rewritesField: Field<RewritesImage> = record({
-  open: list(
-    "open rewrites",
-    16,
-    record({
-      planId: uuid("plan id"),
-      plan: planField,
-      buckets,
-      written: writtenField,
-      sealedSeq: number("seq of a seal")
-    })
-  ),
-  swapped: list("swapped rewrites", 17, record({ planId: uuid("plan id"), hidden: list("hidden pages", 19, hidden) })),
-  unlisted: list(
-    "unlisted outputs",
-    16,
-    record({
-      segmentId: uuid("output's id"),
-      seq: number("output's seq"),
-      createdAtMs: number("output's creation time"),
-      bucketSet: text("bucket set"),
-      ackedBuckets: buckets,
-      segmentBytes: number("segment bytes"),
-      blockOffsets: blockOffsetsField,
-      appendTimeMs: number("append time")
-    })
-  )
-})
-
 const REWRITES_SECTION: FixedSection<RewritesImage, RewritesState> = {
   version: 7,
   position: 1,
@@ -244,7 +149,7 @@ export const REWRITES: LogFeature<{
   commands: {
     rewrite: {
       number: 29,
-      fields: record({ step: stepField }),
+      fields: rewriteField,
       result: verdict(...REWRITE_RESULTS),
       check: ({ step }) => assertStep(step),
       bytesMax: ({ step }) => stepBytesMax(step),
@@ -263,7 +168,7 @@ export const REWRITES: LogFeature<{
     "rewrite-stepped": {
       number: 27,
       level: FEATURE_LEVELS.storage,
-      fields: record({ step: stepField }),
+      fields: rewriteField,
       check: ({ rewrites }, { step }) => {
         assertStep(step)
         assert(rewrites.take(step) === "due", `rewrite ${step.planId} cannot be ${step.name}`)

@@ -5,19 +5,32 @@
  * kind.
  */
 import { blockOffsetsField } from "#core/log/format/batch-bytes.ts"
-import { list, number, record, signed, uint32, type ValueOf } from "#core/log/format/field.ts"
+import {
+  type Field,
+  list,
+  number,
+  oneOf,
+  record,
+  signed,
+  text,
+  uint32,
+  uuid,
+  type ValueOf
+} from "#core/log/format/field.ts"
 import { type RunRef } from "#core/log/format/run-ref.ts"
 import { type Uuid, versionOf, withVersion } from "#core/model/uuid.ts"
 import { partitionKeyOf } from "#core/log/format/partition.ts"
-import { type RewritePiece } from "#core/log/state/generations.ts"
+import { parametersField, pieceField, type RewritePiece } from "#core/log/state/generations.ts"
 import { memoized } from "#core/model/collections/memoized.ts"
-import { type Verdict } from "../../format/field.ts"
+import { RUN_BYTES_MIN, RunReader, RunWriter } from "#core/log/format/run-codec.ts"
+import { type Tagged, type Verdict } from "#core/log/format/kinds.ts"
 
-export interface PlannedOutput {
-  readonly segmentId: Uuid
+const outputField = record({
+  segmentId: uuid("output's id"),
   /** The pieces, in the order of the segment's runs. */
-  readonly pieces: ReadonlyArray<RewritePiece>
-}
+  pieces: list("pieces", 22, pieceField)
+})
+export type PlannedOutput = ValueOf<typeof outputField>
 
 /**
  * Runs that stay in their segments and only get new index pages. The rewrite plan lists the runs, so that the new pages
@@ -30,18 +43,50 @@ export interface JoinedPiece extends RewritePiece {
 /** A kind is stored as its index. `move` requires format level 5. */
 export const REWRITE_KINDS = ["merge", "compact", "move"] as const
 
-export interface RewritePlan {
-  readonly kind: (typeof REWRITE_KINDS)[number]
+const outputsPlanField = record({
+  kind: oneOf("kind of rewrite", REWRITE_KINDS),
   /** The creation time of all of the plan's outputs. */
-  readonly createdAtMs: number
+  createdAtMs: number("plan's time"),
   /** The bucket set of the outputs. The inputs may be in other sets. */
-  readonly bucketSet: string
+  bucketSet: text("bucket set"),
   /** Parameters whose meaning depends on `kind`. They are stored in the rewritten ranges that the plan extends. */
-  readonly parameters: ReadonlyArray<number>
+  parameters: parametersField,
   /** The segments that the plan writes. The pieces of one partition are contiguous and have the same generation. */
-  readonly outputs: ReadonlyArray<PlannedOutput>
+  outputs: list("outputs", 17, outputField)
+})
+
+export interface RewritePlan extends ValueOf<typeof outputsPlanField> {
   /** Set only for a "join", which is a merge without outputs. A join does not involve any bucket. */
   readonly joined?: ReadonlyArray<JoinedPiece>
+}
+
+const joinedField = list<JoinedPiece>("joined pieces", 23, {
+  write: (writer, piece, topicIds) => {
+    pieceField.write(writer, piece, topicIds)
+    writer.varint(piece.runs.length)
+    const runWriter = new RunWriter(writer)
+    for (const run of piece.runs) runWriter.run(run)
+  },
+  read: (reader, topicIds) => {
+    const piece = pieceField.read(reader, topicIds)
+    const runReader = new RunReader(reader)
+    const runs: Array<RunRef> = []
+    for (let left = reader.count("joined runs", RUN_BYTES_MIN); left > 0; left -= 1) {
+      runs.push(runReader.run(runs.at(-1)?.nextOffset ?? piece.baseOffset))
+    }
+    return { ...piece, runs }
+  }
+})
+
+export const planField: Field<RewritePlan> = {
+  write: (writer, plan, topicIds) => {
+    outputsPlanField.write(writer, plan, topicIds)
+    if (plan.outputs.length === 0) joinedField.write(writer, plan.joined ?? [], topicIds)
+  },
+  read: (reader, topicIds) => {
+    const plan = outputsPlanField.read(reader, topicIds)
+    return plan.outputs.length > 0 ? plan : { ...plan, joined: joinedField.read(reader, topicIds) }
+  }
 }
 
 const writtenRunField = record({
@@ -49,7 +94,6 @@ const writtenRunField = record({
   crc: uint32("run's crc"),
   maxTimestampMs: signed("run's max timestamp")
 })
-export type WrittenRun = ValueOf<typeof writtenRunField>
 
 export const writtenOutputField = record({
   segmentBytes: number("segment bytes"),
@@ -60,6 +104,8 @@ export const writtenOutputField = record({
   runs: list("written runs", 6, writtenRunField)
 })
 export type WrittenOutput = ValueOf<typeof writtenOutputField>
+
+export const writtenField = list("written outputs", 4, writtenOutputField)
 
 export type RewriteStep = { readonly planId: Uuid } & (
   | { readonly name: "planned"; readonly plan: RewritePlan }
@@ -78,17 +124,36 @@ export type RewriteStep = { readonly planId: Uuid } & (
   | { readonly name: "dropped" }
 )
 
-/** Records one step of a rewrite. It is safe to repeat. Requires format level 4. */
-export interface Rewrite {
-  readonly kind: "rewrite"
-  readonly step: RewriteStep
+const stepName = oneOf("step", ["planned", "written", "sealed", "swapped", "ended", "dropped"] as const)
+
+/**
+ * Encodes the steps of a rewrite. These bytes are stored in entries and checkpoints. Every step starts with its number
+ * and the plan id. Only `planned` and `written` have further fields.
+ */
+const stepField: Field<RewriteStep> = {
+  write: (writer, step, topicIds) => {
+    stepName.write(writer, step.name, topicIds)
+    writer.uuid(step.planId)
+    if (step.name === "planned") planField.write(writer, step.plan, topicIds)
+    if (step.name !== "written") return
+    writer.string(step.bucket)
+    writtenField.write(writer, step.outputs, topicIds)
+  },
+  read: (reader, topicIds) => {
+    const name = stepName.read(reader, topicIds)
+    const planId = reader.uuid("plan id")
+    if (name === "planned") return { name, planId, plan: planField.read(reader, topicIds) }
+    if (name !== "written") return { name, planId }
+    return { name, planId, bucket: reader.string("bucket"), outputs: writtenField.read(reader, topicIds) }
+  }
 }
 
+/** Records one step of a rewrite. It is safe to repeat. Requires format level 4. */
+export const rewriteField = record({ step: stepField })
+export type Rewrite = Tagged<"rewrite", typeof rewriteField>
+
 /** Records one step of a rewrite. */
-export interface RewriteStepped {
-  readonly kind: "rewrite-stepped"
-  readonly step: RewriteStep
-}
+export type RewriteStepped = Tagged<"rewrite-stepped", typeof rewriteField>
 
 export const REWRITE_RESULTS = ["done", "later", "refused", "differs"] as const
 

@@ -18,11 +18,13 @@ import { logLimits } from "#core/log/limits.ts"
 import { type Uuid } from "#core/model/uuid.ts"
 import {
   piecesOf,
+  planField,
   type RewritePlan,
   type RewriteStep,
   sharePartition,
   spansOf,
   topicIdsOf,
+  writtenField,
   type WrittenOutput
 } from "./format.ts"
 import { SEGMENT_HEADER_BYTES } from "#core/segment/segment-format.ts"
@@ -30,39 +32,62 @@ import { type PartitionLog } from "#core/log/state/partition-log.ts"
 import { isNextSpan, type RewritePiece } from "#core/log/state/generations.ts"
 import { isMisplaced, type TopicMoves } from "../placement/topic-moves.ts"
 import { hasFeature } from "#core/log/format/format-level.ts"
-import { partitionKeyOf, type TopicPartition } from "#core/log/format/partition.ts"
+import { PARTITION_FIELDS, partitionKeyOf } from "#core/log/format/partition.ts"
 import { type RunRef, type SegmentRef } from "#core/log/format/run-ref.ts"
 import { type PartitionState, type TopicState } from "#core/log/state/topic-state.ts"
+import { list, number, record, text, uuid, type ValueOf } from "#core/log/format/field.ts"
+import { blockOffsetsField } from "#core/log/format/batch-bytes.ts"
+
+const buckets = list("buckets", 1, text("bucket"))
 
 /** A rewrite whose new segments have not yet replaced the old ones. The object is replaced, never modified. */
-export interface OpenRewrite {
-  readonly planId: Uuid
-  readonly plan: RewritePlan
+const openField = record({
+  planId: uuid("plan id"),
+  plan: planField,
   /** The buckets that have stored all outputs. */
-  readonly buckets: ReadonlyArray<string>
+  buckets,
   /** The descriptions of the new segments. The list is empty until the first bucket has stored these segments. */
-  readonly written: ReadonlyArray<WrittenOutput>
+  written: writtenField,
   /** The seq of the entry that sealed the plan, or 0 if it is not sealed. */
-  readonly sealedSeq: number
-}
+  sealedSeq: number("seq of a seal")
+})
+export type OpenRewrite = ValueOf<typeof openField>
 
 /** Pages of these generations that end at or below `offset` are permanently superseded. */
-export interface HiddenPages extends TopicPartition {
-  readonly generations: ReadonlyArray<number>
-  readonly offset: number
-}
+const hiddenField = record({
+  ...PARTITION_FIELDS,
+  generations: list("hidden generations", 1, number("generation")),
+  offset: number("end of hidden pages")
+})
+export type HiddenPages = ValueOf<typeof hiddenField>
 
-export interface RewritesImage {
+const unlistedField = record<Omit<SegmentRef, "inlineBytes">>({
+  segmentId: uuid("output's id"),
+  seq: number("output's seq"),
+  createdAtMs: number("output's creation time"),
+  bucketSet: text("bucket set"),
+  ackedBuckets: buckets,
+  segmentBytes: number("segment bytes"),
+  blockOffsets: blockOffsetsField,
+  appendTimeMs: number("append time")
+})
+
+export const rewritesField = record({
   /** The plans that are not swapped yet, in the order in which they were planned. */
-  readonly open: ReadonlyArray<OpenRewrite>
+  open: list("open rewrites", 16, openField),
   /** The swapped plans whose old pages have not been deleted yet. */
-  readonly swapped: ReadonlyArray<{ readonly planId: Uuid; readonly hidden: ReadonlyArray<HiddenPages> }>
+  swapped: list(
+    "swapped rewrites",
+    17,
+    record({ planId: uuid("plan id"), hidden: list("hidden pages", 19, hiddenField) })
+  ),
   /**
    * The new segments of rewrites that were sealed after the last flushed entry. These segments are not in a segment
    * list yet.
    */
-  readonly unlisted: ReadonlyArray<SegmentRef>
-}
+  unlisted: list("unlisted outputs", 16, unlistedField)
+})
+export type RewritesImage = ValueOf<typeof rewritesField>
 
 export interface RewritesState {
   /** The rewrites in progress. The object is replaced, never modified. */
@@ -262,12 +287,8 @@ export const applyStep = (
     const partition = partitionOf(state, span)
     if (partition === undefined) continue
     const lower = partition.rewrittenRanges.map(({ generation }) => generation).filter((each) => each < span.generation)
-    hidden.push({
-      topicId: span.topicId,
-      partition: span.partition,
-      generations: [...lower, 0],
-      offset: span.nextOffset
-    })
+    const { topicId, nextOffset: offset } = span
+    hidden.push({ topicId, partition: span.partition, generations: [...lower, 0], offset })
     partition.swap(span, runs.get(key)!, rewrite.plan.parameters)
     if (rewrite.plan.kind !== "compact" || !hasFeature(state, "transactions")) continue
     partition.noteCleaned(Math.min(span.nextOffset, passOf(rewrite.plan.parameters).endOffset))

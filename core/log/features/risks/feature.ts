@@ -10,7 +10,7 @@ import { type DecideContext, type LogFeature, type Section, type Sent, type Shar
 import { isOutputId } from "../rewrites/format.ts"
 import { outputsOf } from "../rewrites/rewrites.ts"
 import { always, assertTopicId } from "#core/log/format/checks.ts"
-import { list, number, record, type Verdict, verdict } from "#core/log/format/field.ts"
+import { list, number, record } from "#core/log/format/field.ts"
 import { FEATURE_LEVELS, hasFeature } from "#core/log/format/format-level.ts"
 import { logLimits } from "#core/log/limits.ts"
 import { assert, isCount } from "#core/model/assert.ts"
@@ -28,6 +28,7 @@ import {
   type PagedRisk,
   pagedRisk,
   type PutAtRisk,
+  putAtRiskField,
   RisksOverlay,
   type RisksState,
   type RisksView,
@@ -35,20 +36,14 @@ import {
   segmentAtRiskField,
   segmentIdsField
 } from "./segment-risks.ts"
+import { type Tagged, type Verdict, verdict } from "#core/log/format/kinds.ts"
 
 /**
  * Reports that these segments have reached a quorum. Segments that are not at risk are ignored, so the command is safe
  * to repeat. The sequencer lets it wait for an entry that other commands cause (command-queue.ts).
  */
-export interface ConfirmCopies {
-  readonly kind: "confirm-copies"
-  readonly segmentIds: ReadonlyArray<Uuid>
-}
-
-interface CopiesConfirmed {
-  readonly kind: "copies-confirmed"
-  readonly segmentIds: ReadonlyArray<Uuid>
-}
+const confirmedField = record({ segmentIds: segmentIdsField })
+export type ConfirmCopies = Tagged<"confirm-copies", typeof confirmedField>
 
 export interface AbandonRegion {
   readonly kind: "abandon-region"
@@ -66,12 +61,10 @@ export interface AbandonRegion {
  */
 export type AbandonRegionResult = Verdict<"abandoned" | "changed" | "full">
 
-interface RegionAbandoned {
-  readonly kind: "region-abandoned"
-  readonly abandonment: Abandonment
-}
+const regionAbandonedField = record({ abandonment: abandonmentField })
+type RegionAbandoned = Tagged<"region-abandoned", typeof regionAbandonedField>
 
-type RiskEffect = PutAtRisk | CopiesConfirmed | RegionAbandoned
+type RiskEffect = PutAtRisk | Tagged<"copies-confirmed", typeof confirmedField> | RegionAbandoned
 
 const abandonRegion = (
   { overlay, emit }: DecideContext<RiskEffect>,
@@ -163,18 +156,14 @@ const ABANDONED_SECTION: Section<Abandonment, RisksState> = {
   tag: 2,
   items: list("abandonments", 6, abandonmentField),
   capture: (state) => state.abandoned.all,
-  restore: (state, abandonments) => {
-    state.abandoned = new Abandoned(abandonments)
-  }
+  restore: (state, abandonments) => void (state.abandoned = new Abandoned(abandonments))
 }
 
 const PAGED_RISKS_SECTION: Section<PagedRisk, RisksState> = {
   tag: 19,
   items: list("offsets at risk", 21, pagedRisk),
   capture: (state) => state.pagedRisks,
-  restore: (state, risks) => {
-    state.pagedRisks = risks
-  }
+  restore: (state, risks) => void (state.pagedRisks = risks)
 }
 
 export const RISKS: LogFeature<{
@@ -187,7 +176,7 @@ export const RISKS: LogFeature<{
   commands: {
     "confirm-copies": {
       number: 44,
-      fields: record({ segmentIds: segmentIdsField }),
+      fields: confirmedField,
       result: verdict("confirmed"),
       check: ({ segmentIds }) => assertSegmentIds(segmentIds),
       bytesMax: ({ segmentIds }) => 16 + 16 * segmentIds.length,
@@ -221,7 +210,7 @@ export const RISKS: LogFeature<{
     "segment-at-risk": {
       number: 43,
       level: FEATURE_LEVELS.risks,
-      fields: record({ segment: segmentAtRiskField }),
+      fields: putAtRiskField,
       check: ({ commits, risks }, { segment: { segmentId } }) => {
         assert(commits.has(segmentId), `segment ${segmentId} is at risk, but is not committed`)
         risks.add(segmentId)
@@ -231,7 +220,7 @@ export const RISKS: LogFeature<{
     "copies-confirmed": {
       number: 44,
       level: FEATURE_LEVELS.risks,
-      fields: record({ segmentIds: segmentIdsField }),
+      fields: confirmedField,
       check: ({ risks }, { segmentIds }) =>
         segmentIds.forEach((id) => assert(risks.end(id), `segment ${id} is not at risk`)),
       apply: ({ atRisk }, { segmentIds }) => segmentIds.forEach((id) => atRisk.delete(id))
@@ -239,7 +228,7 @@ export const RISKS: LogFeature<{
     "region-abandoned": {
       number: 45,
       level: FEATURE_LEVELS.risks,
-      fields: record({ abandonment: abandonmentField }),
+      fields: regionAbandonedField,
       check: (overlay, { abandonment }) => {
         const mayBeLocal = hasFeature(overlay, "lostCopies")
         for (const id of abandonment.segmentIds)

@@ -25,6 +25,7 @@ import { type CommitBatches } from "../segments/format.ts"
 import { type BatchSummary } from "#core/segment/run-summary.ts"
 import { soleRegionsOf } from "./sole-copies.ts"
 import { type BaseView } from "#core/log/state/base-state.ts"
+import { firstOffsetAfter } from "#core/log/state/topic-state.ts"
 
 /** Returns the reason why a duplicate must not be acknowledged, or undefined if it may be. */
 export const duplicateRefusal = (
@@ -96,7 +97,5 @@ const spansOf = (overlay: SharedOverlay, { producerId, open }: TransactionalProd
 /** Returns the partition's high watermark after an earlier entry, or 0 if the runs in memory do not show it. */
 const endOffsetAt = (state: BaseView, { topicId, partition: index }: TopicPartition, seq: number): number => {
   const partition = state.storedTopicById(topicId)?.partitions[index]
-  if (partition === undefined || seq < state.indexedSeq) return 0
-  const count = partition.countThrough(seq)
-  return count < partition.runCount ? partition.run(count).baseOffset : partition.highWatermark
+  return partition === undefined || seq < state.indexedSeq ? 0 : firstOffsetAfter(partition, seq)
 }

@@ -14,6 +14,7 @@ import { localSetOf } from "#core/model/topic-placement.ts"
 import { type Uuid } from "#core/model/uuid.ts"
 import { type SegmentAddress } from "#core/segment/segment-key.ts"
 import { type OffsetRange, PARTITION_FIELDS, partitionKeyOf, type PartitionRange } from "#core/log/format/partition.ts"
+import { type Tagged } from "#core/log/format/kinds.ts"
 
 export const segmentAtRiskField = record({
   ...ADDRESS_FIELDS,
@@ -39,10 +40,8 @@ export const pagedRisk = record({
 export type PagedRisk = ValueOf<typeof pagedRisk>
 
 /** Follows the `segment-committed` effect of its segment. */
-export interface PutAtRisk {
-  readonly kind: "segment-at-risk"
-  readonly segment: SegmentAtRisk
-}
+export const putAtRiskField = record({ segment: segmentAtRiskField })
+export type PutAtRisk = Tagged<"segment-at-risk", typeof putAtRiskField>
 
 /** The offsets [baseOffset, nextOffset) of a partition, of which the first and the last are lost. */
 const lostRange = record({
@@ -114,8 +113,7 @@ export class Abandoned {
       for (const { topicId, ranges } of topics) {
         for (const range of ranges) {
           const key = partitionKeyOf({ topicId, partition: range.partition })
-          if (!this.#ranges.has(key)) this.#ranges.set(key, [])
-          this.#ranges.get(key)!.push(range)
+          this.#ranges.getOrInsert(key, []).push(range)
           if (isJoined) this.#joined.add(range)
         }
       }

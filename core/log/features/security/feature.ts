@@ -1,7 +1,7 @@
 /** The commands, effects and checkpoint section of credentials and ACLs [pure]. See security-tables.ts. */
 import { type FixedSection, type LogFeature, type Sent } from "../feature.ts"
-import { EFFECT_BYTES_MAX, nothingToCheck, VARINT_BYTES_MAX } from "#core/log/format/checks.ts"
-import { list, oneOf, optionalText, pair, record, text, verdict, type Verdict } from "#core/log/format/field.ts"
+import { EFFECT_BYTES_MAX, VARINT_BYTES_MAX } from "#core/log/format/checks.ts"
+import { list, oneOf, optionalText, pair, record, text } from "#core/log/format/field.ts"
 import { FEATURE_LEVELS } from "#core/log/format/format-level.ts"
 import { logLimits } from "#core/log/limits.ts"
 import { assert } from "#core/model/assert.ts"
@@ -10,25 +10,27 @@ import {
   type BySecurityTable,
   SECURITY_TABLES,
   SecurityTable,
-  type SecurityTableName,
   SecurityTableOverlay,
   type SecurityTableView
 } from "./security-tables.ts"
+import { type Tagged, verdict, type Verdict } from "#core/log/format/kinds.ts"
+
+const tableField = oneOf("table", SECURITY_TABLES)
 
 /**
  * Atomically changes rows of a security table (security-tables.ts). It uses compare-and-set, so that a repeated
  * delivery cannot restore a password that has since been replaced.
  */
-export interface ChangeSecurity {
-  readonly kind: "change-security"
-  readonly table: SecurityTableName
+const changeSecurityField = record({
+  table: tableField,
   /** Each key may occur once. An undefined value means that the row does not exist. */
-  readonly changes: ReadonlyArray<{
-    readonly key: string
-    readonly before: string | undefined
-    readonly after: string | undefined
-  }>
-}
+  changes: list(
+    "changes",
+    3,
+    record({ key: text("row's key"), before: optionalText("value before"), after: optionalText("value after") })
+  )
+})
+export type ChangeSecurity = Tagged<"change-security", typeof changeSecurityField>
 
 /**
  * `conflict` means that a row matches neither `before` nor `after`. `full` also means that the archive's key is exposed,
@@ -37,12 +39,12 @@ export interface ChangeSecurity {
 type ChangeSecurityResult = Verdict<"changed" | "conflict" | "full">
 
 /** Changes credentials or ACLs. */
-export interface SecurityChanged {
-  readonly kind: "security-changed"
-  readonly table: SecurityTableName
+const securityChangedField = record({
+  table: tableField,
   /** A key without a value is deleted. */
-  readonly rows: ReadonlyArray<readonly [key: string, value: string | undefined]>
-}
+  rows: list("rows", 2, pair(text("row's key"), optionalText("row's value")))
+})
+export type SecurityChanged = Tagged<"security-changed", typeof securityChangedField>
 
 interface SecurityState {
   readonly security: BySecurityTable<SecurityTable>
@@ -86,8 +88,6 @@ const SECURITY_SECTION: FixedSection<BySecurityTable<ReadonlyMap<string, string>
     })
 }
 
-const tableField = oneOf("table", SECURITY_TABLES)
-
 export const SECURITY: LogFeature<{
   commands: Sent<ChangeSecurity, ChangeSecurityResult>
   effects: SecurityChanged
@@ -98,14 +98,7 @@ export const SECURITY: LogFeature<{
   commands: {
     "change-security": {
       number: 8,
-      fields: record({
-        table: tableField,
-        changes: list(
-          "changes",
-          3,
-          record({ key: text("row's key"), before: optionalText("value before"), after: optionalText("value after") })
-        )
-      }),
+      fields: changeSecurityField,
       result: verdict("changed", "conflict", "full"),
       check: ({ changes }) => {
         assert(changes.length <= logLimits.securityRowsPerCommand, `too many rows in one command: ${changes.length}`)
@@ -140,11 +133,7 @@ export const SECURITY: LogFeature<{
     "security-changed": {
       number: 15,
       level: FEATURE_LEVELS.security,
-      fields: record({
-        table: tableField,
-        rows: list("rows", 2, pair(text("row's key"), optionalText("row's value")))
-      }),
-      check: nothingToCheck,
+      fields: securityChangedField,
       apply: ({ security }, { table, rows }) => security[table].change(rows)
     }
   },

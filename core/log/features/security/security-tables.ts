@@ -10,21 +10,18 @@ export type SecurityTableName = (typeof SECURITY_TABLES)[number]
 /** A key without a value is deleted. */
 export type SecurityRow = readonly [key: string, value: string | undefined]
 
-export interface SecurityTableView {
-  /** The rows in creation order. The map is modified in place. */
-  readonly rows: ReadonlyMap<string, string>
-  /**
-   * A counter that increases with every change, so that callers can cache data that they derive from the rows. Its
-   * value differs between agents.
-   */
-  readonly version: number
-}
+export type SecurityTableView = Readonly<Pick<SecurityTable, "version"> & { rows: ReadonlyMap<string, string> }>
 
 export const rowBytesOf = (key: string, value: string | undefined): number =>
   value === undefined ? 0 : Buffer.byteLength(key) + Buffer.byteLength(value)
 
-export class SecurityTable implements SecurityTableView {
+export class SecurityTable {
+  /** The rows in creation order. The map is modified in place. */
   readonly rows = new Map<string, string>()
+  /**
+   * A counter that increases with every change, so that callers can cache data that they derive from the rows. Its
+   * value differs between agents.
+   */
   version = 0
   bytes = 0
 

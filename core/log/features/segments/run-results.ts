@@ -6,10 +6,10 @@
  */
 import { readExcluded, writeExcluded } from "#core/log/format/batch-bytes.ts"
 import { EntryError, type EntryReader, type EntryWriter } from "#core/log/format/entry-bytes.ts"
-import { type ResultCodec } from "../../format/field.ts"
 import { type CommittedRun, type ExcludedBatch } from "#core/log/format/run.ts"
 import { type RunSummary } from "#core/segment/run-summary.ts"
 import { type BatchCommitResult, type CommitBatches, type CommitSegmentResult } from "./format.ts"
+import { type ResultCodec } from "#core/log/format/kinds.ts"
 
 /** Derives the result of each batch in a run from the log entry. */
 export const resultsOfRun = (

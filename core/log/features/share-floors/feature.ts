@@ -6,12 +6,13 @@
  * and gets none from before the loss. The floors of a topic that the salvage creates are 0, and later topics have none.
  */
 import { type Local, type LogFeature, type Section } from "../feature.ts"
-import { nothingToCheck, smallEffect } from "#core/log/format/checks.ts"
-import { flag, list, number, pair, record, uuid, type Verdict, type ValueOf } from "#core/log/format/field.ts"
+import { smallEffect } from "#core/log/format/checks.ts"
+import { flag, list, number, pair, record, uuid, type ValueOf } from "#core/log/format/field.ts"
 import { type BaseState } from "#core/log/state/base-state.ts"
 import { lastStableOffsetOf } from "#core/log/state/transaction-log.ts"
 import { assertCount } from "#core/model/assert.ts"
 import { type Uuid } from "#core/model/uuid.ts"
+import { type Tagged, type Verdict } from "#core/log/format/kinds.ts"
 
 export const SHARE_FLOORS_FORMAT = { level: 7 }
 
@@ -20,16 +21,14 @@ interface FloorsState {
 }
 
 /** Gives every topic floors. A topic keeps those of an earlier rebuild, unless they have expired at `nowMs`. */
-interface FloorsChange {
-  readonly nowMs: number
-  readonly untilMs: number
+const changeField = record({
+  nowMs: number("database's time"),
+  untilMs: number("expiry of the floors"),
   /** It is false if records may have been restored already. The new floors are then 0. */
-  readonly isAtEnd: boolean
-}
-
-export interface SetShareFloors extends FloorsChange {
-  readonly kind: "set-share-floors"
-}
+  isAtEnd: flag("whether the floors are the end offsets")
+})
+type FloorsChange = ValueOf<typeof changeField>
+export type SetShareFloors = Tagged<"set-share-floors", typeof changeField>
 
 export const shareFloorsOf = (state: Readonly<FloorsState>, topicId: Uuid, nowMs: number): ShareFloors | undefined => {
   const floors = state.shareFloors.get(topicId)
@@ -64,7 +63,7 @@ const FLOORS_SECTION: Section<readonly [Uuid, ShareFloors], FloorsState> = {
 
 export const SHARE_FLOORS: LogFeature<{
   commands: Local<SetShareFloors, Verdict<"set">>
-  effects: FloorsChange & { readonly kind: "share-floors-set" }
+  effects: Tagged<"share-floors-set", typeof changeField>
   state: FloorsState
 }> = {
   commands: {
@@ -82,12 +81,7 @@ export const SHARE_FLOORS: LogFeature<{
     "share-floors-set": {
       number: 95,
       level: SHARE_FLOORS_FORMAT.level,
-      fields: record<FloorsChange>({
-        nowMs: number("database's time"),
-        untilMs: number("expiry of the floors"),
-        isAtEnd: flag("whether the floors are the end offsets")
-      }),
-      check: nothingToCheck,
+      fields: changeField,
       apply
     }
   },

@@ -1,28 +1,18 @@
 /** Declares the commands, effects and checkpoint section of share groups [pure] (docs/internals/decisions/0021). */
 import { type Coordinated, type LogFeature, type Section, type Sent } from "../feature.ts"
 import { always, assertCounts, assertPartition, EFFECT_BYTES_MAX, stringBytesMax } from "#core/log/format/checks.ts"
-import {
-  list,
-  number,
-  oneOf,
-  optional,
-  pair,
-  record,
-  resultCodec,
-  text,
-  type Verdict,
-  verdict
-} from "#core/log/format/field.ts"
+import { list, oneOf, pair, record } from "#core/log/format/field.ts"
 import { assert, assertCount } from "#core/model/assert.ts"
 import { acquire, acquisitionBytesMax, settle, settlementBytesMax } from "./delivery-rules.ts"
 import * as Format from "./format.ts"
 import { changeMember, resetShares, startShares } from "./group-rules.ts"
 import { areOrdered } from "./offset-ranges.ts"
 import { type SharePartition } from "./share-partition.ts"
-import { type SharesState, type SharesView, ShareTable } from "./share-table.ts"
+import { type SharesState, ShareTable } from "./share-table.ts"
 import { sumOf } from "#core/model/collections/sum-of.ts"
+import { resultCodec, type Verdict, verdict } from "#core/log/format/kinds.ts"
 
-const { groupId, memberField, pendingField, RESET_FIELDS, SHARE_FIELDS } = Format
+const { pendingField, SHARE_FIELDS } = Format
 
 const SHARES_SECTION: Section<readonly [Format.ShareGroup, ReadonlyArray<SharePartition>], SharesState> = {
   tag: 22,
@@ -30,7 +20,7 @@ const SHARES_SECTION: Section<readonly [Format.ShareGroup, ReadonlyArray<SharePa
     "share groups",
     4,
     pair(
-      record<Format.ShareGroup>({ groupId, epoch: number("group epoch"), members: list("members", 8, memberField) }),
+      Format.groupField,
       list("share partitions", 21, record<SharePartition>({ ...SHARE_FIELDS, pending: pendingField }))
     )
   ),
@@ -74,12 +64,11 @@ const { level } = Format.SHARES_FORMAT
 export const SHARES: LogFeature<{
   commands:
     | Coordinated<Format.ChangeShareMember, Verdict<Format.ShareVerdict>>
-    | Sent<Format.StartShares, Verdict<Format.ShareVerdict>>
-    | Sent<Format.ResetShares, Verdict<Format.ShareVerdict>>
+    | Sent<Format.StartShares | Format.ResetShares, Verdict<Format.ShareVerdict>>
     | Sent<Format.DeliverShares, { readonly results: ReadonlyArray<Format.SettlementResult> }>
   effects: Format.ShareEffect
   state: SharesState
-  view: SharesView
+  view: { readonly shares: Pick<ShareTable, "usage" | "group" | "groups" | "partition" | "partitionsOf"> }
   overlay: SharesState
 }> = {
   commands: {
@@ -94,7 +83,7 @@ export const SHARES: LogFeature<{
     },
     "start-shares": {
       number: 74,
-      fields: record({ groupId, offsets: RESET_FIELDS.offsets }),
+      fields: Format.startField,
       result: verdict(...Format.SHARE_VERDICTS),
       check: assertOffsets,
       bytesMax: (command) => resetBytesMax(command.groupId, command.offsets.length),
@@ -103,7 +92,7 @@ export const SHARES: LogFeature<{
     },
     "reset-shares": {
       number: 75,
-      fields: record({ ...RESET_FIELDS, groupEpoch: number("group epoch") }),
+      fields: Format.resetField,
       result: verdict(...Format.SHARE_VERDICTS),
       check: (command) => {
         assertOffsets(command)
@@ -116,10 +105,7 @@ export const SHARES: LogFeature<{
     },
     "deliver-shares": {
       number: 76,
-      fields: record({
-        settlements: list("settlements", 20, Format.settlementField),
-        acquisitions: list("acquisitions", 8, Format.acquisitionField)
-      }),
+      fields: Format.deliverField,
       result: resultCodec(
         record({ results: list("results of settlements", 1, oneOf("result", Format.SETTLEMENT_RESULTS)) }),
         ({ settlements }, { results }) =>
@@ -143,19 +129,14 @@ export const SHARES: LogFeature<{
     "share-member-changed": {
       number: 74,
       level,
-      fields: record({
-        groupId,
-        groupEpoch: number("group epoch"),
-        memberId: text("member id"),
-        member: optional("member", memberField)
-      }),
+      fields: Format.memberChangedField,
       check: apply,
       apply
     },
     "shares-reset": {
       number: 75,
       level,
-      fields: record(RESET_FIELDS),
+      fields: Format.sharesResetField,
       check: (overlay, effect) => {
         assert(
           effect.offsets.every((place) => overlay.hasPartition(place)),

@@ -20,10 +20,6 @@ export interface SharesState {
   readonly shares: ShareTable
 }
 
-export interface SharesView {
-  readonly shares: Pick<ShareTable, "usage" | "group" | "groups" | "partition" | "partitionsOf">
-}
-
 export class ShareTable {
   readonly usage: { groups: number; groupBytes: number; partitions: number; ranges: number }
   readonly #below: ShareTable | undefined

@@ -8,7 +8,7 @@ import {
   type SharedState
 } from "../feature.ts"
 import { assertTopicId, nothingToCheck, smallEffect } from "#core/log/format/checks.ts"
-import { list, number, oneOf, record, resultCodec, text, uuid, type Verdict, verdict } from "#core/log/format/field.ts"
+import { list, oneOf, record, uuid, type ValueOf } from "#core/log/format/field.ts"
 import { FEATURE_LEVELS } from "#core/log/format/format-level.ts"
 import { logLimits } from "#core/log/limits.ts"
 import { assert, assertCount } from "#core/model/assert.ts"
@@ -16,18 +16,22 @@ import {
   NO_SNAPSHOTS,
   obstaclesOf,
   type PendingSnapshot,
+  pendingSnapshotField,
+  requestField,
   type Snapshot,
+  SNAPSHOT_EFFECTS,
   type SnapshotEffect,
+  snapshotIdField,
   type SnapshotRequest,
   Snapshots,
   type SnapshotsState,
+  takenField,
   waitLeftMs
 } from "./snapshots.ts"
+import { resultCodec, type Tagged, type Verdict, verdict } from "#core/log/format/kinds.ts"
 
 /** Requests a snapshot. It is safe to repeat, because it changes nothing if a snapshot has the name. */
-export interface RequestSnapshot extends SnapshotRequest {
-  readonly kind: "request-snapshot"
-}
+export type RequestSnapshot = Tagged<"request-snapshot", typeof requestField>
 
 /** The array index is the number that agents send to each other, so an index must never be reused. */
 const REQUEST_RESULTS = [
@@ -41,11 +45,12 @@ const REQUEST_RESULTS = [
   "unknown-topic"
 ] as const
 
-export interface RequestSnapshotResult {
-  readonly result: (typeof REQUEST_RESULTS)[number]
+const requestResultField = record({
+  result: oneOf("result", REQUEST_RESULTS),
   /** The snapshot that has the name, or the pending snapshot if the result is `busy`. Otherwise it is 0. */
-  readonly snapshotId: number
-}
+  snapshotId: snapshotIdField
+})
+export type RequestSnapshotResult = ValueOf<typeof requestResultField>
 
 /** Causes an entry and nothing else. The sequencer settles the pending snapshot at the start of every entry. */
 export interface SettleSnapshot {
@@ -53,10 +58,8 @@ export interface SettleSnapshot {
 }
 
 /** Removes a snapshot, if it still exists. A repeated command cannot affect a later snapshot with the same name. */
-export interface DeleteSnapshot {
-  readonly kind: "delete-snapshot"
-  readonly snapshotId: number
-}
+const deleteSnapshotField = record({ snapshotId: snapshotIdField })
+export type DeleteSnapshot = Tagged<"delete-snapshot", typeof deleteSnapshotField>
 
 type Context = DecideContext<SnapshotEffect>
 
@@ -128,45 +131,18 @@ const assertSnapshotRequest = ({ name, ttlMs, waitMs, topics }: SnapshotRequest)
   }
 }
 
-const snapshotIdField = number("snapshot id")
-const offsetsField = list("snapshot's offsets", 1, number("snapshot's offset"))
-
-const request = {
-  name: text("snapshot's name"),
-  ttlMs: number("snapshot's time to live"),
-  waitMs: number("snapshot's wait"),
-  topics: list("snapshot's topics", 17, record({ topicId: uuid("snapshot's topic"), startOffsets: offsetsField }))
-}
-const requested = { ...request, requestedAtMs: number("time of a snapshot's request") }
-
-const topicField = record({ topicId: uuid("snapshot's topic"), startOffsets: offsetsField, endOffsets: offsetsField })
-
 const TAKEN_SNAPSHOTS: Section<Snapshot, SnapshotsState> = {
   tag: 7,
-  items: list(
-    "snapshots",
-    5,
-    record<Omit<Snapshot, "mirrorTopicIds">>({
-      snapshotId: snapshotIdField,
-      name: request.name,
-      takenAtMs: number("snapshot's time"),
-      expiresAtMs: number("snapshot's expiry"),
-      topics: list("snapshot's topics", 18, topicField)
-    })
-  ),
+  items: list("snapshots", 5, takenField),
   capture: ({ snapshots }) => snapshots.taken,
-  restore: (state, taken) => {
-    state.snapshots = new Snapshots(taken, state.snapshots.pending)
-  }
+  restore: (state, taken) => void (state.snapshots = new Snapshots(taken, state.snapshots.pending))
 }
 
 const PENDING_SNAPSHOT: Section<PendingSnapshot, SnapshotsState> = {
   tag: 8,
-  items: list("pending snapshots", 6, record<PendingSnapshot>({ snapshotId: snapshotIdField, ...requested })),
+  items: list("pending snapshots", 6, pendingSnapshotField),
   capture: ({ snapshots: { pending } }) => (pending === undefined ? [] : [pending]),
-  restore: (state, [pending]) => {
-    state.snapshots = new Snapshots(state.snapshots.taken, pending)
-  }
+  restore: (state, [pending]) => void (state.snapshots = new Snapshots(state.snapshots.taken, pending))
 }
 
 /** It is empty below format level 6. It adds to the taken snapshots, whose section is restored first. */
@@ -191,10 +167,7 @@ const SNAPSHOT_MIRRORS: Section<Required<Pick<Snapshot, "snapshotId" | "mirrorTo
 const level = FEATURE_LEVELS.snapshots
 
 export const SNAPSHOTS: LogFeature<{
-  commands:
-    | Sent<RequestSnapshot, RequestSnapshotResult>
-    | Sent<SettleSnapshot, Verdict<"done">>
-    | Sent<DeleteSnapshot, Verdict<"done">>
+  commands: Sent<RequestSnapshot, RequestSnapshotResult> | Sent<SettleSnapshot | DeleteSnapshot, Verdict<"done">>
   effects: SnapshotEffect
   state: SnapshotsState
   overlay: SnapshotsState
@@ -202,8 +175,8 @@ export const SNAPSHOTS: LogFeature<{
   commands: {
     "request-snapshot": {
       number: 47,
-      fields: record(request),
-      result: resultCodec(record({ result: oneOf("result", REQUEST_RESULTS), snapshotId: snapshotIdField })),
+      fields: requestField,
+      result: resultCodec(requestResultField),
       check: assertSnapshotRequest,
       bytesMax: ({ name, topics }) =>
         topics.reduce((bytes, { startOffsets }) => bytes + 24 + 8 * startOffsets.length, 64 + 3 * name.length),
@@ -219,7 +192,7 @@ export const SNAPSHOTS: LogFeature<{
     },
     "delete-snapshot": {
       number: 49,
-      fields: record({ snapshotId: snapshotIdField }),
+      fields: deleteSnapshotField,
       result: verdict("done"),
       check: ({ snapshotId }) => assertCount(snapshotId, "snapshotId"),
       bytesMax: smallEffect,
@@ -234,7 +207,7 @@ export const SNAPSHOTS: LogFeature<{
     "snapshot-requested": {
       number: 47,
       level,
-      fields: record(requested),
+      fields: SNAPSHOT_EFFECTS["snapshot-requested"],
       check: (overlay, effect) => {
         for (const { topicId } of effect.topics)
           assert(overlay.topic(topicId) !== undefined, `topic ${topicId} of a snapshot does not exist`)
@@ -245,14 +218,14 @@ export const SNAPSHOTS: LogFeature<{
     "snapshot-taken": {
       number: 48,
       level,
-      fields: record({ atMs: number("snapshot's time") }),
+      fields: SNAPSHOT_EFFECTS["snapshot-taken"],
       check: changeOverlay,
       apply
     },
     "snapshot-removed": {
       number: 49,
       level,
-      fields: record({ snapshotId: snapshotIdField }),
+      fields: SNAPSHOT_EFFECTS["snapshot-removed"],
       check: changeOverlay,
       apply
     }

@@ -24,64 +24,68 @@ import { lastStableOffsetOf } from "#core/log/state/transaction-log.ts"
 import { hasFeature } from "#core/log/format/format-level.ts"
 import { type RewritesState } from "../rewrites/rewrites.ts"
 import { type BaseView } from "#core/log/state/base-state.ts"
+import { list, number, record, text, uuid, type ValueOf } from "#core/log/format/field.ts"
+import { type AllTagged } from "#core/log/format/kinds.ts"
 
-export interface RequestedTopic {
-  readonly topicId: Uuid
+export const snapshotIdField = number("snapshot id")
+const nameField = text("snapshot's name")
+const offsetsField = list("snapshot's offsets", 1, number("snapshot's offset"))
+
+const requestedTopicField = record({
+  topicId: uuid("snapshot's topic"),
   /**
    * The lowest offset that the snapshot may include, by partition. A range starts at the log start offset if that is
    * higher, or if the list has no offset for the partition.
    */
-  readonly startOffsets: ReadonlyArray<number>
-}
+  startOffsets: offsetsField
+})
+export type RequestedTopic = ValueOf<typeof requestedTopicField>
 
-export interface SnapshotRequest {
-  readonly name: string
+const REQUEST_FIELDS = {
+  name: nameField,
   /** The snapshot expires this long after it is taken. */
-  readonly ttlMs: number
+  ttlMs: number("snapshot's time to live"),
   /** The request is abandoned if the snapshot cannot be taken within this time. */
-  readonly waitMs: number
-  readonly topics: ReadonlyArray<RequestedTopic>
+  waitMs: number("snapshot's wait"),
+  topics: list("snapshot's topics", 17, requestedTopicField)
 }
+export const requestField = record(REQUEST_FIELDS)
+export type SnapshotRequest = ValueOf<typeof requestField>
 
-export interface SnapshotRequested extends SnapshotRequest {
-  readonly kind: "snapshot-requested"
-  readonly requestedAtMs: number
+const REQUESTED_FIELDS = { ...REQUEST_FIELDS, requestedAtMs: number("time of a snapshot's request") }
+
+export const SNAPSHOT_EFFECTS = {
+  "snapshot-requested": record(REQUESTED_FIELDS),
+  /** Turns the pending snapshot into a snapshot of the offsets that its topics have before this entry. */
+  "snapshot-taken": record({ atMs: number("snapshot's time") }),
+  /** Removes a snapshot that was deleted or has expired, or abandons the pending snapshot. */
+  "snapshot-removed": record({ snapshotId: snapshotIdField })
 }
+export type SnapshotEffect = AllTagged<typeof SNAPSHOT_EFFECTS>
 
-/** Turns the pending snapshot into a snapshot of the offsets that its topics have before this entry. */
-interface SnapshotTaken {
-  readonly kind: "snapshot-taken"
-  readonly atMs: number
-}
-
-/** Removes a snapshot that was deleted or has expired, or abandons the pending snapshot. */
-interface SnapshotRemoved {
-  readonly kind: "snapshot-removed"
-  readonly snapshotId: number
-}
-
-export type SnapshotEffect = SnapshotRequested | SnapshotTaken | SnapshotRemoved
-
-export interface SnapshotTopic {
-  readonly topicId: Uuid
+const topicField = record({
+  topicId: uuid("snapshot's topic"),
   /** The first offset of each partition's range, and the offset after its last record. */
-  readonly startOffsets: ReadonlyArray<number>
-  readonly endOffsets: ReadonlyArray<number>
-}
+  startOffsets: offsetsField,
+  endOffsets: offsetsField
+})
+export type SnapshotTopic = ValueOf<typeof topicField>
 
-export interface Snapshot {
-  readonly snapshotId: number
-  readonly name: string
-  readonly takenAtMs: number
-  readonly expiresAtMs: number
-  readonly topics: ReadonlyArray<SnapshotTopic>
+export const takenField = record({
+  snapshotId: snapshotIdField,
+  name: nameField,
+  takenAtMs: number("snapshot's time"),
+  expiresAtMs: number("snapshot's expiry"),
+  topics: list("snapshot's topics", 18, topicField)
+})
+
+export interface Snapshot extends ValueOf<typeof takenField> {
   /** The topics that were mirror topics then. It is absent if there were none, or if the format level was below 6. */
   readonly mirrorTopicIds?: ReadonlyArray<Uuid>
 }
 
-export interface PendingSnapshot extends Omit<SnapshotRequested, "kind"> {
-  readonly snapshotId: number
-}
+export const pendingSnapshotField = record({ snapshotId: snapshotIdField, ...REQUESTED_FIELDS })
+export type PendingSnapshot = ValueOf<typeof pendingSnapshotField>
 
 /** The object is replaced, never modified. */
 export class Snapshots {

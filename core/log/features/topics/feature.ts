@@ -12,22 +12,8 @@ import {
   stringBytesMax,
   VARINT_BYTES_MAX
 } from "#core/log/format/checks.ts"
-import {
-  type Field,
-  list,
-  number,
-  numberOrNone,
-  oneOf,
-  record,
-  resultCodec,
-  text,
-  topic,
-  uuid,
-  type Verdict,
-  verdict
-} from "#core/log/format/field.ts"
 import { FEATURE_LEVELS, hasFeature } from "#core/log/format/format-level.ts"
-import { type OffsetToCommit, PARTITION_FIELDS } from "#core/log/format/partition.ts"
+import { type OffsetToCommit } from "#core/log/format/partition.ts"
 import { type KeptGroupOffsets } from "#core/log/state/kept-topic.ts"
 import { TopicLog } from "#core/log/state/topic-log.ts"
 import { type TopicState } from "#core/log/state/topic-state.ts"
@@ -36,53 +22,38 @@ import { limits } from "#core/model/limits.ts"
 import { bucketSetOfTopic } from "#core/model/topic-placement.ts"
 import { type Uuid } from "#core/model/uuid.ts"
 import { portLimits } from "#core/ports/limits.ts"
-import { type TopicCreated, type TopicDeleted, type TopicEffect, type TopicRestored } from "./format.ts"
 import {
-  createPartitions,
   type CreatePartitions,
   type CreatePartitionsResult,
-  createTopic,
   type CreateTopic,
   type CreateTopicResult,
-  deleteRecords,
   type DeleteRecords,
   type DeleteRecordsResult,
-  deleteTopic,
   type DeleteTopic,
   type DeleteTopicResult,
-  type LogStart,
-  purgeTopic,
+  growthResultField,
   type PurgeTopic,
-  restoreInOverlay,
-  restoreTopic,
   type RestoreTopic,
-  type RestoreTopicResult
+  type RestoreTopicResult,
+  startsResultField,
+  TOPIC_COMMANDS,
+  TOPIC_EFFECTS,
+  type TopicCreated,
+  type TopicDeleted,
+  type TopicEffect,
+  type TopicRestored,
+  topicResultField
+} from "./format.ts"
+import {
+  createPartitions,
+  createTopic,
+  deleteRecords,
+  deleteTopic,
+  purgeTopic,
+  restoreInOverlay,
+  restoreTopic
 } from "./topic-rules.ts"
-import { configsField } from "#core/log/format/resource.ts"
-
-const topicIdField = uuid("topic id")
-const nameField = text("topic name")
-const partitionsField = number("partitions")
-
-/** A flags byte in which only the lowest bit is defined. */
-const mayBeDone: Field<boolean> = {
-  write: (writer, value) => writer.u8(value ? 1 : 0),
-  read: (reader) => {
-    const flags = reader.u8("flags")
-    return flags <= 1 ? flags === 1 : reader.fail(`flags ${flags} are unknown to this release`)
-  }
-}
-
-const logStartField = record<LogStart>({
-  ...PARTITION_FIELDS,
-  offset: number("offset"),
-  position: number("byte position")
-})
-
-const startResultField = record({
-  result: oneOf("result", ["deleted", "unknown", "beyond", "in-snapshot"] as const),
-  logStartOffset: numberOrNone("log start offset")
-})
+import { resultCodec, type Verdict, verdict } from "#core/log/format/kinds.ts"
 
 /** A reservation has three topic names, a mirror's name and the restrictions (features/ownership/reserved-names.ts). */
 const RESERVATION_BYTES_MAX = 1_536
@@ -161,16 +132,11 @@ export const TOPICS: LogFeature<{
   commands: {
     "create-topic": {
       number: 2,
-      fields: record({ topicId: topicIdField, name: nameField, partitions: partitionsField, configs: configsField }),
-      result: resultCodec(
-        record({
-          result: oneOf("result", ["created", "exists", "collides", "evacuated", "full"]),
-          topicId: topicIdField
-        }),
-        (command, { result, topicId }) =>
-          result === "created" && topicId !== command.topicId
-            ? `topic ${topicId} was created, not ${command.topicId}`
-            : undefined
+      fields: TOPIC_COMMANDS["create-topic"],
+      result: resultCodec(topicResultField, (command, { result, topicId }) =>
+        result === "created" && topicId !== command.topicId
+          ? `topic ${topicId} was created, not ${command.topicId}`
+          : undefined
       ),
       check: (command) => {
         assertNamed(command)
@@ -183,7 +149,7 @@ export const TOPICS: LogFeature<{
     },
     "delete-topic": {
       number: 3,
-      fields: record({ topicId: topicIdField, mayBeDone }),
+      fields: TOPIC_COMMANDS["delete-topic"],
       result: verdict("deleted", "unknown", "in-snapshot", "full"),
       check: assertTopicId,
       bytesMax: () => EFFECT_BYTES_MAX + RESERVATION_BYTES_MAX,
@@ -191,11 +157,8 @@ export const TOPICS: LogFeature<{
     },
     "create-partitions": {
       number: 4,
-      fields: record({ topicId: topicIdField, partitions: partitionsField, mayBeDone }),
-      result: resultCodec(
-        record({ result: oneOf("result", ["created", "unknown", "not-more", "full"]), partitions: partitionsField }),
-        mismatchOfGrowth
-      ),
+      fields: TOPIC_COMMANDS["create-partitions"],
+      result: resultCodec(growthResultField, mismatchOfGrowth),
       check: (command) => {
         assertTopicId(command)
         assertPartitions(command.partitions)
@@ -205,8 +168,8 @@ export const TOPICS: LogFeature<{
     },
     "delete-records": {
       number: 20,
-      fields: record({ starts: list("starts", 19, logStartField) }),
-      result: resultCodec(record({ starts: list("starts", 2, startResultField) }), mismatchOfStarts),
+      fields: TOPIC_COMMANDS["delete-records"],
+      result: resultCodec(startsResultField, mismatchOfStarts),
       check: ({ starts }) => {
         const { length } = starts
         assert(
@@ -224,7 +187,7 @@ export const TOPICS: LogFeature<{
     },
     "restore-topic": {
       number: 23,
-      fields: record({ topicId: topicIdField, name: nameField }),
+      fields: TOPIC_COMMANDS["restore-topic"],
       result: verdict("restored", "unknown", "exists", "full"),
       check: assertNamed,
       // A restore may write the topic's configs again. The configs that clients can set are far smaller than half an
@@ -235,7 +198,7 @@ export const TOPICS: LogFeature<{
     },
     "purge-topic": {
       number: 24,
-      fields: record({ topicId: topicIdField, deletedAtMs: number("deletion time") }),
+      fields: TOPIC_COMMANDS["purge-topic"],
       result: verdict("purged", "unknown"),
       check: (command) => {
         assertCount(command.deletedAtMs, "deletedAtMs")
@@ -249,13 +212,7 @@ export const TOPICS: LogFeature<{
     "topic-created": {
       number: 2,
       level: 1,
-      fields: record({
-        topicId: topic("created topic"),
-        name: nameField,
-        partitions: partitionsField,
-        createdAtMs: number("topic's creation time"),
-        configs: configsField
-      }),
+      fields: TOPIC_EFFECTS["topic-created"],
       check: (overlay, effect) => {
         assertNameIsFree(overlay, effect)
         assert(!overlay.isTopicIdUsed(effect.topicId), `topic id ${effect.topicId} is used again`)
@@ -267,7 +224,7 @@ export const TOPICS: LogFeature<{
     "topic-deleted": {
       number: 3,
       level: 1,
-      fields: record({ topicId: topic("deleted topic") }),
+      fields: TOPIC_EFFECTS["topic-deleted"],
       check: (overlay, { topicId }) => {
         const deleted = overlay.topic(topicId)
         assert(deleted !== undefined, `deleted topic ${topicId} does not exist`)
@@ -279,7 +236,7 @@ export const TOPICS: LogFeature<{
     "partitions-created": {
       number: 4,
       level: 1,
-      fields: record({ topicId: topic("grown topic"), partitions: partitionsField }),
+      fields: TOPIC_EFFECTS["partitions-created"],
       check: (overlay, { topicId, partitions }) => {
         const grown = overlay.topic(topicId)
         assert(grown !== undefined, `grown topic ${topicId} does not exist`)
@@ -291,12 +248,7 @@ export const TOPICS: LogFeature<{
     "log-start-moved": {
       number: 20,
       level: 1,
-      fields: record({
-        topicId: topic("trimmed topic"),
-        partition: number("trimmed partition"),
-        logStartOffset: number("log start offset"),
-        position: number("byte position")
-      }),
+      fields: TOPIC_EFFECTS["log-start-moved"],
       check: (overlay, { topicId, partition: index, logStartOffset }) => {
         const partition = overlay.topic(topicId)?.partition(index)
         assert(partition !== undefined, `log start of partition ${index} of topic ${topicId}, which does not exist`)
@@ -315,11 +267,7 @@ export const TOPICS: LogFeature<{
     "topic-kept": {
       number: 21,
       level: FEATURE_LEVELS.storage,
-      fields: record({
-        topicId: topic("kept topic"),
-        deletedAtMs: number("deletion time"),
-        untilMs: number("end of the grace period")
-      }),
+      fields: TOPIC_EFFECTS["topic-kept"],
       check: (overlay, { topicId, deletedAtMs, untilMs }, next) => {
         assert(untilMs >= deletedAtMs, "a grace period ends before it starts")
         assert(overlay.topic(topicId) !== undefined, `kept topic ${topicId} does not exist`)
@@ -336,7 +284,7 @@ export const TOPICS: LogFeature<{
     "topic-restored": {
       number: 22,
       level: FEATURE_LEVELS.storage,
-      fields: record({ topicId: topic("restored topic"), name: nameField, restoredAtMs: number("restore time") }),
+      fields: TOPIC_EFFECTS["topic-restored"],
       check: (overlay, effect) => {
         assertNameIsFree(overlay, effect)
         const kept = overlay.keptTopic(effect.topicId)
@@ -356,7 +304,7 @@ export const TOPICS: LogFeature<{
     "topic-purged": {
       number: 23,
       level: FEATURE_LEVELS.storage,
-      fields: record({ topicId: topic("purged topic") }),
+      fields: TOPIC_EFFECTS["topic-purged"],
       check: (overlay, { topicId }) => {
         assert(overlay.keptTopic(topicId) !== undefined, `purged topic ${topicId} is not kept`)
         overlay.purgeTopic(topicId)

@@ -1,4 +1,4 @@
-/** The commands of topics and their rules [pure]. A deleted topic is kept for a later restore (state/kept-topic.ts). */
+/** Decides the commands of topics [pure]. A deleted topic is kept for a later restore (state/kept-topic.ts). */
 import { deleteGraceMsOf } from "#core/config/topic-config.ts"
 import { type DecideContext, type SharedOverlay } from "../feature.ts"
 import { hasRoomForOffsets } from "../groups/group-limits.ts"
@@ -6,8 +6,7 @@ import { GroupLogs } from "../groups/group-log.ts"
 import { isMirrored } from "../ownership/topic-ownership.ts"
 import { isEvacuated } from "../placement/placement-rules.ts"
 import { hasRoomForMarkers, writeMarkers } from "../transactions/transaction-rules.ts"
-import { ALL_BROKERS, type Configs } from "#core/log/format/resource.ts"
-import { type Verdict } from "../../format/field.ts"
+import { ALL_BROKERS } from "#core/log/format/resource.ts"
 import { type KeptGroupOffsets, type KeptTopic } from "#core/log/state/kept-topic.ts"
 import { NO_LIMITS, sizeOfTopic } from "#core/log/state/state-size.ts"
 import { isInternalTopic } from "#core/model/internal-topics.ts"
@@ -17,107 +16,23 @@ import { LOCAL } from "#core/model/ownership.ts"
 import { missingRestrictions } from "#core/model/restrictions.ts"
 import { pinnedRegionOf } from "#core/model/topic-placement.ts"
 import { type Uuid } from "#core/model/uuid.ts"
-import { type TopicEffect, type TopicRestored } from "./format.ts"
+import {
+  type CreatePartitions,
+  type CreatePartitionsResult,
+  type CreateTopic,
+  type CreateTopicResult,
+  type DeleteRecords,
+  type DeleteRecordsResult,
+  type DeleteTopic,
+  type DeleteTopicResult,
+  type PurgeTopic,
+  type RestoreTopic,
+  type RestoreTopicResult,
+  type TopicEffect,
+  type TopicRestored
+} from "./format.ts"
 import { restrictionsOfName, takeName, vacateName } from "../ownership/reserved-names.ts"
-import { type TopicPartition } from "#core/log/format/partition.ts"
-
-export interface CreateTopic {
-  readonly kind: "create-topic"
-  /** The sender chooses the id, so that the sequencer can recognize a retry. */
-  readonly topicId: Uuid
-  readonly name: string
-  readonly partitions: number
-  readonly configs: Configs
-}
-
-export interface CreateTopicResult {
-  /**
-   * `collides` means that the name differs from an existing topic's name only in `.` and `_` (Kafka's rule).
-   * `exists` is also the result for a name that is reserved for a mirror (features/ownership/reserved-names.ts).
-   * `evacuated` means that the topic would be pinned to an evacuated region.
-   * `full` means that the log state has no room for the topic (state/state-size.ts).
-   */
-  readonly result: "created" | "exists" | "collides" | "evacuated" | "full"
-  /** For `exists`, the id of the existing topic. */
-  readonly topicId: Uuid
-}
-
-export interface DeleteTopic {
-  readonly kind: "delete-topic"
-  readonly topicId: Uuid
-  /**
-   * True if an earlier delivery of this command may have taken effect. If the flag is set and the topic is already
-   * deleted, the result is `deleted` instead of `unknown`.
-   */
-  readonly mayBeDone: boolean
-}
-
-/** The topic stays if a snapshot includes it (`in-snapshot`), or if its name cannot keep its restrictions (`full`). */
-export type DeleteTopicResult = Verdict<"deleted" | "unknown" | "in-snapshot" | "full">
-
-/** Restores a deleted topic that has not been purged yet (state/kept-topic.ts). Requires format level 4. */
-export interface RestoreTopic {
-  readonly kind: "restore-topic"
-  readonly topicId: Uuid
-  readonly name: string
-}
-
-/**
- * `exists` means that the name is taken, or keeps a restriction that the topic lacks. `full` means that there is no room
- * for the groups' committed offsets.
- */
-export type RestoreTopicResult = Verdict<"restored" | "unknown" | "exists" | "full">
-
-/**
- * Permanently removes a deleted topic that was kept for restoring, provided that its deletion time is `deletedAtMs`.
- * Requires format level 4.
- */
-export interface PurgeTopic {
-  readonly kind: "purge-topic"
-  readonly topicId: Uuid
-  readonly deletedAtMs: number
-}
-
-export interface CreatePartitions {
-  readonly kind: "create-partitions"
-  readonly topicId: Uuid
-  /** The new total number of partitions. */
-  readonly partitions: number
-  /**
-   * True if an earlier delivery of this command may have taken effect. If the flag is set and the topic already has
-   * exactly `partitions` partitions, the result is `created` instead of `not-more`.
-   */
-  readonly mayBeDone: boolean
-}
-
-export interface CreatePartitionsResult {
-  readonly result: "created" | "unknown" | "not-more" | "full"
-  readonly partitions: number
-}
-
-/** A new log start for a partition. */
-export interface LogStart extends TopicPartition {
-  readonly offset: number
-  /** The byte position of the offset. See PartitionState.bytePositionOf. */
-  readonly position: number
-}
-
-/** Advances the log start offsets of partitions. These offsets only move forward, so the command is safe to repeat. */
-export interface DeleteRecords {
-  readonly kind: "delete-records"
-  /** The new log starts: at least one, and at most `limits.logStartsPerCommand`. */
-  readonly starts: ReadonlyArray<LogStart>
-}
-
-export interface DeleteRecordsResult {
-  /** One result for each log start of the command, in the same order. */
-  readonly starts: ReadonlyArray<{
-    /** `beyond` means that the offset is above the high watermark, and `in-snapshot` that a snapshot starts below it. */
-    readonly result: "deleted" | "unknown" | "beyond" | "in-snapshot"
-    /** The log start after the command, or -1 for `unknown`. */
-    readonly logStartOffset: number
-  }>
-}
+import { type Verdict } from "#core/log/format/kinds.ts"
 
 type Context = DecideContext<TopicEffect>
 
@@ -131,10 +46,8 @@ export const createTopic = (context: Context, command: CreateTopic): CreateTopic
   const live = overlay.topic(topicId)
   if (live !== undefined) return { result: live.name === name ? "created" : "exists", topicId }
   if (overlay.isTopicIdUsed(topicId)) return { result: "exists", topicId }
-  const named = overlay.topicNamed(name)
-  if (named !== undefined) return { result: "exists", topicId: named.topicId }
-  const colliding = overlay.topicColliding(name)
-  if (colliding !== undefined) return { result: "collides", topicId: colliding.topicId }
+  const other = overlay.topicColliding(name)
+  if (other !== undefined) return { result: other.name === name ? "exists" : "collides", topicId: other.topicId }
   const configs = [...new Map([...restrictionsOfName(overlay, name), ...command.configs])]
   if (isEvacuated(context, pinnedRegionOf(new Map(configs)))) return { result: "evacuated", topicId }
   // Consumer groups create `__consumer_offsets` on first use.

@@ -16,37 +16,21 @@ import {
   stringBytesMax,
   stringsBytesMax
 } from "#core/log/format/checks.ts"
-import {
-  type Field,
-  flag,
-  list,
-  number,
-  numberOrNone,
-  oneOf,
-  optional,
-  record,
-  resultCodec,
-  text,
-  topic,
-  uuid
-} from "#core/log/format/field.ts"
+import { number } from "#core/log/format/field.ts"
 import { FEATURE_LEVELS } from "#core/log/format/format-level.ts"
-import { PARTITION_FIELDS, type TopicPartition } from "#core/log/format/partition.ts"
+import { type TopicPartition } from "#core/log/format/partition.ts"
 import { type ProducerIdentity } from "#core/log/format/run.ts"
-import { type Dated, type TransactionOutcome } from "#core/segment/run-summary.ts"
+import { type Dated } from "#core/segment/run-summary.ts"
 import { assert, assertCount } from "#core/model/assert.ts"
 import {
-  type AbortTransaction,
-  type EndTransaction,
-  type ExpireTransactionalIds,
-  type ExtendTransaction,
-  type InitProducer,
   NO_PRODUCER,
   type StageOffsets,
-  TRANSACTION_RESULTS,
+  TRANSACTION_COMMANDS,
+  TRANSACTION_EFFECTS,
+  type TransactionCommand,
   type TransactionEffect,
   type TransactionResult,
-  type WriteAbortMarker
+  transactionResultField
 } from "./format.ts"
 import {
   abortTransaction,
@@ -61,42 +45,14 @@ import {
 import {
   applyEnd,
   type TransactionalProducer,
+  transactionalProducerField,
   type TransactionsState,
-  type TransactionsView,
-  TransactionTable
+  TransactionTable,
+  type TransactionTableView
 } from "./transaction-table.ts"
-import { OpenTransaction } from "./open-transaction.ts"
+import { resultCodec } from "#core/log/format/kinds.ts"
 
-const transactionalId = text("transactional id")
-const transactionalIds = list("transactional ids", 1, transactionalId)
-const producerId = number("producer id")
-const producerEpoch = number("producer epoch")
-const partition = number("partition")
-const seenSeq = number("seen seq")
-const atMs = number("time of a transaction's change")
-const owner = optional("owner", number("transactional id's owner"))
-const timeoutMs = number("transaction timeout")
-const outcomeField: Field<TransactionOutcome> = oneOf("transaction's outcome", ["committed", "aborted"])
-const identityField = record<ProducerIdentity>({ producerId, producerEpoch })
-const request = { transactionalId, producerId, producerEpoch, seenSeq }
-
-/** The fields of an offset, except for its topic. */
-const OFFSET_FIELDS = {
-  partition,
-  offset: numberOrNone("staged offset"),
-  leaderEpoch: numberOrNone("staged offset's leader epoch"),
-  metadata: text("staged offset's metadata"),
-  expiresAtMs: numberOrNone("staged offset's expiry")
-}
-const stagedOffsets = list("staged offsets", 6, record({ topicId: topic("staged offset's topic"), ...OFFSET_FIELDS }))
-
-const result = resultCodec<unknown, TransactionResult>(
-  record({
-    result: oneOf("result", TRANSACTION_RESULTS),
-    producerId: numberOrNone("producer id"),
-    producerEpoch: numberOrNone("producer epoch")
-  })
-)
+const result = resultCodec<unknown, TransactionResult>(transactionResultField)
 
 /**
  * The maximum size of the effects that end one transaction and initialize its producer, without markers and strings.
@@ -121,61 +77,6 @@ const retire = (state: SharedState, before: number | undefined, next: ProducerId
     for (const each of partitions) each.retireProducer(before, state.producersByOwner)
   }
 }
-
-const openContents = record({
-  startedAtMs: number("transaction's start time"),
-  startedSeq: number("seq of a transaction's start"),
-  partitions: list("transaction's partitions", 17, record(PARTITION_FIELDS)),
-  groups: list(
-    "transaction's groups",
-    2,
-    record({
-      groupId: text("group id"),
-      offsets: list(
-        "staged offsets",
-        22,
-        record({ topicId: PARTITION_FIELDS.topicId, ...OFFSET_FIELDS, stagedSeq: number("seq of a staged offset") })
-      )
-    })
-  )
-})
-
-/** No table has this generation, so a table copies a restored transaction before it changes it. */
-const RESTORED = -1
-
-const openField: Field<OpenTransaction> = {
-  write: (writer, open, topicIds) => {
-    const { startedAtMs, startedSeq } = open
-    openContents.write(
-      writer,
-      { startedAtMs, startedSeq, partitions: open.partitions(), groups: open.groups() },
-      topicIds
-    )
-  },
-  read: (reader, topicIds) => {
-    const { startedAtMs, startedSeq, partitions, groups } = openContents.read(reader, topicIds)
-    const open = new OpenTransaction({ seq: startedSeq, atMs: startedAtMs }, RESTORED)
-    for (const partition of partitions) open.addPartition(partition)
-    for (const { groupId, offsets } of groups) open.stageOffsets(groupId, offsets)
-    return open
-  }
-}
-
-export const transactionalProducerField: Field<TransactionalProducer> = record({
-  transactionalId,
-  producerId,
-  producerEpoch,
-  owner,
-  timeoutMs,
-  previous: optional("previous identity", identityField),
-  open: optional("open transaction", openField),
-  lastOutcome: optional("last outcome", outcomeField),
-  lastStartedAtMs: optional("last start time", number("last transaction's start time")),
-  isEpochReused: flag("reuse of an epoch"),
-  initializedSeq: number("seq of the initialization"),
-  endedSeq: number("seq of the last transaction's end"),
-  changedAtMs: number("time of a transactional id's change")
-})
 
 /** The number of transactional ids that are processed between yields. */
 const SLICE_IDS = 1_024
@@ -209,29 +110,16 @@ const TRANSACTIONAL_IDS_SECTION: FixedSection<ReadonlyArray<TransactionalProduce
 const level = FEATURE_LEVELS.transactions
 
 export const TRANSACTIONS: LogFeature<{
-  commands:
-    | Sent<InitProducer, TransactionResult>
-    | Sent<ExtendTransaction, TransactionResult>
-    | Coordinated<StageOffsets, TransactionResult>
-    | Sent<EndTransaction, TransactionResult>
-    | Sent<AbortTransaction, TransactionResult>
-    | Sent<WriteAbortMarker, TransactionResult>
-    | Sent<ExpireTransactionalIds, TransactionResult>
+  commands: Sent<TransactionCommand, TransactionResult> | Coordinated<StageOffsets, TransactionResult>
   effects: TransactionEffect
   state: TransactionsState
-  view: TransactionsView
+  view: { readonly transactions: TransactionTableView }
   overlay: TransactionsState
 }> = {
   commands: {
     "init-producer": {
       number: 31,
-      fields: record({
-        transactionalId,
-        owner,
-        timeoutMs,
-        current: optional("current identity", identityField),
-        seenSeq
-      }),
+      fields: TRANSACTION_COMMANDS["init-producer"],
       result,
       check: (command) => {
         assertCounts({ seenSeq: command.seenSeq, timeoutMs: command.timeoutMs })
@@ -245,11 +133,7 @@ export const TRANSACTIONS: LogFeature<{
     },
     "extend-transaction": {
       number: 32,
-      fields: record({
-        ...request,
-        partitions: list("partitions", 17, record({ topicId: uuid("topic id"), partition })),
-        groupIds: list("group ids", 1, text("group id"))
-      }),
+      fields: TRANSACTION_COMMANDS["extend-transaction"],
       result,
       check: (command) => {
         assertRequest(command)
@@ -275,7 +159,7 @@ export const TRANSACTIONS: LogFeature<{
     },
     "end-transaction": {
       number: 33,
-      fields: record({ ...request, outcome: outcomeField, bumpsEpoch: flag("epoch bump") }),
+      fields: TRANSACTION_COMMANDS["end-transaction"],
       extension: { number: 37, name: "checkedSeq", field: number("checked seq") },
       result,
       check: assertRequest,
@@ -286,7 +170,7 @@ export const TRANSACTIONS: LogFeature<{
     },
     "abort-transaction": {
       number: 34,
-      fields: record(request),
+      fields: TRANSACTION_COMMANDS["abort-transaction"],
       result,
       check: assertRequest,
       bytesMax: requestBytesMax,
@@ -296,7 +180,7 @@ export const TRANSACTIONS: LogFeature<{
     },
     "write-abort-marker": {
       number: 35,
-      fields: record({ producerId, producerEpoch, topicId: uuid("topic id"), partition, seenSeq }),
+      fields: TRANSACTION_COMMANDS["write-abort-marker"],
       result,
       check: (command) => {
         assertRequest(command)
@@ -308,7 +192,7 @@ export const TRANSACTIONS: LogFeature<{
     },
     "expire-transactional-ids": {
       number: 36,
-      fields: record({ transactionalIds, seenSeq }),
+      fields: TRANSACTION_COMMANDS["expire-transactional-ids"],
       result,
       check: (command) => assertCount(command.seenSeq, "seenSeq"),
       bytesMax: (command) => TRANSACTION_BYTES_MAX + stringsBytesMax(command.transactionalIds),
@@ -319,14 +203,7 @@ export const TRANSACTIONS: LogFeature<{
     "producer-initialized": {
       number: 32,
       level,
-      fields: record({
-        transactionalId,
-        owner,
-        timeoutMs,
-        identity: identityField,
-        previous: optional("previous identity", identityField),
-        atMs
-      }),
+      fields: TRANSACTION_EFFECTS["producer-initialized"],
       check: ({ transactions, seq }, effect) => {
         assertTime(effect)
         transactions.initialize(effect, seq)
@@ -340,12 +217,7 @@ export const TRANSACTIONS: LogFeature<{
     "transaction-extended": {
       number: 33,
       level,
-      fields: record({
-        producerId,
-        partitions: list("transaction's partitions", 2, record({ topicId: topic("transaction's topic"), partition })),
-        groups: list("transaction's groups", 2, record({ groupId: text("group id"), offsets: stagedOffsets })),
-        atMs
-      }),
+      fields: TRANSACTION_EFFECTS["transaction-extended"],
       check: ({ transactions, seq }, effect) => {
         assertTime(effect)
         transactions.extend(effect, seq)
@@ -358,7 +230,7 @@ export const TRANSACTIONS: LogFeature<{
     "transaction-ended": {
       number: 34,
       level,
-      fields: record({ producerId, outcome: outcomeField, next: optional("next identity", identityField), atMs }),
+      fields: TRANSACTION_EFFECTS["transaction-ended"],
       check: (overlay, effect) => {
         assertTime(effect)
         applyEnd(overlay, effect, overlay.seq)
@@ -375,7 +247,7 @@ export const TRANSACTIONS: LogFeature<{
     "transactional-ids-expired": {
       number: 35,
       level,
-      fields: record({ transactionalIds }),
+      fields: TRANSACTION_EFFECTS["transactional-ids-expired"],
       check: ({ transactions }, effect) => effect.transactionalIds.forEach((id) => transactions.expire(id)),
       apply: ({ transactions }, effect) => effect.transactionalIds.forEach((id) => transactions.expire(id))
     }

@@ -9,10 +9,47 @@
  * request is recognized by its epoch. In protocol 1, consecutive transactions share an epoch. A late request is then
  * recognized by its `seenSeq`.
  */
-import { type ProducerOwner } from "#core/security/rules/producer-owner.ts"
-import { type OffsetToCommit, type TopicPartition } from "#core/log/format/partition.ts"
+import { type OffsetToCommit } from "#core/log/format/partition.ts"
 import { type ProducerIdentity } from "#core/log/format/run.ts"
 import { type Dated, type TransactionOutcome } from "#core/segment/run-summary.ts"
+import {
+  type Field,
+  flag,
+  list,
+  number,
+  numberOrNone,
+  oneOf,
+  optional,
+  record,
+  text,
+  topic,
+  uuid,
+  type ValueOf
+} from "#core/log/format/field.ts"
+import { type AllTagged } from "#core/log/format/kinds.ts"
+
+const transactionalId = text("transactional id")
+const transactionalIds = list("transactional ids", 1, transactionalId)
+const producerId = number("producer id")
+const producerEpoch = number("producer epoch")
+const partition = number("partition")
+const seenSeq = number("seen seq")
+const atMs = number("time of a transaction's change")
+const owner = optional("owner", number("transactional id's owner"))
+const timeoutMs = number("transaction timeout")
+export const outcomeField: Field<TransactionOutcome> = oneOf("transaction's outcome", ["committed", "aborted"])
+export const identityField = record<ProducerIdentity>({ producerId, producerEpoch })
+const REQUEST_FIELDS = { transactionalId, producerId, producerEpoch, seenSeq }
+
+/** The fields of an offset, except for its topic. */
+export const OFFSET_FIELDS = {
+  partition,
+  offset: numberOrNone("staged offset"),
+  leaderEpoch: numberOrNone("staged offset's leader epoch"),
+  metadata: text("staged offset's metadata"),
+  expiresAtMs: numberOrNone("staged offset's expiry")
+}
+const stagedOffsets = list("staged offsets", 6, record({ topicId: topic("staged offset's topic"), ...OFFSET_FIELDS }))
 
 export const isSameIdentity = (known: ProducerIdentity | undefined, given: ProducerIdentity): boolean =>
   known?.producerId === given.producerId && known.producerEpoch === given.producerEpoch
@@ -26,24 +63,52 @@ export interface TransactionRequest extends ProducerIdentity, Dated {
   readonly transactionalId: string
 }
 
-/** Gives a transactional id a new epoch, which fences its previous producer and aborts that producer's transaction. */
-export interface InitProducer extends Dated {
-  readonly kind: "init-producer"
-  readonly transactionalId: string
-  readonly owner: ProducerOwner
-  readonly timeoutMs: number
-  /** The identity of a running producer that bumps its own epoch (KIP-360). A new producer has none. */
-  readonly current: ProducerIdentity | undefined
+export const TRANSACTION_COMMANDS = {
+  /** Gives a transactional id a new epoch, which fences its previous producer and aborts that producer's transaction. */
+  "init-producer": record({
+    transactionalId,
+    owner,
+    timeoutMs,
+    /** The identity of a running producer that bumps its own epoch (KIP-360). A new producer has none. */
+    current: optional("current identity", identityField),
+    seenSeq
+  }),
+  /**
+   * Adds partitions and groups to a transaction, and begins the transaction if none is open. Only protocol 1 needs it.
+   */
+  "extend-transaction": record({
+    ...REQUEST_FIELDS,
+    partitions: list("partitions", 17, record({ topicId: uuid("topic id"), partition })),
+    groupIds: list("group ids", 1, text("group id"))
+  }),
+  "end-transaction": record({
+    ...REQUEST_FIELDS,
+    outcome: outcomeField,
+    /** True in protocol 2. */
+    bumpsEpoch: flag("epoch bump")
+  }),
+  /** Aborts an open transaction against its producer's will, for example after its timeout, and bumps the epoch. */
+  "abort-transaction": record(REQUEST_FIELDS),
+  /**
+   * An operator's request to abort a producer's transaction in one partition (KIP-664). If the transaction is still open
+   * under a transactional id, it is aborted in all of its partitions, so that it stays atomic.
+   */
+  "write-abort-marker": record({
+    producerId,
+    producerEpoch,
+    topicId: uuid("topic id"),
+    partition,
+    seenSeq
+  }),
+  /** Forgets transactional ids. An id is skipped if it has an open transaction, or was used after `seenSeq`. */
+  "expire-transactional-ids": record({ transactionalIds, seenSeq })
 }
-
-/**
- * Adds partitions and groups to a transaction, and begins the transaction if none is open. Only protocol 1 needs it.
- */
-export interface ExtendTransaction extends TransactionRequest {
-  readonly kind: "extend-transaction"
-  readonly partitions: ReadonlyArray<TopicPartition>
-  readonly groupIds: ReadonlyArray<string>
-}
+type EncodedCommand = AllTagged<typeof TRANSACTION_COMMANDS>
+export type InitProducer = Extract<EncodedCommand, { kind: "init-producer" }>
+export type ExtendTransaction = Extract<EncodedCommand, { kind: "extend-transaction" }>
+export type AbortTransaction = Extract<EncodedCommand, { kind: "abort-transaction" }>
+export type WriteAbortMarker = Extract<EncodedCommand, { kind: "write-abort-marker" }>
+export type ExpireTransactionalIds = Extract<EncodedCommand, { kind: "expire-transactional-ids" }>
 
 /**
  * Stores offsets that the group gets if the transaction commits. The group's coordinator sends it (see ChangeGroup).
@@ -58,11 +123,7 @@ export interface StageOffsets extends TransactionRequest {
   readonly addsGroup: boolean
 }
 
-export interface EndTransaction extends TransactionRequest {
-  readonly kind: "end-transaction"
-  readonly outcome: TransactionOutcome
-  /** True in protocol 2. */
-  readonly bumpsEpoch: boolean
+export interface EndTransaction extends Extract<EncodedCommand, { kind: "end-transaction" }> {
   /**
    * For a commit, the seq up to which the sender has checked that the transaction's records still exist
    * (core/agent/transactions/transaction-handler.ts). Requires format level 6.
@@ -70,24 +131,7 @@ export interface EndTransaction extends TransactionRequest {
   readonly checkedSeq?: number
 }
 
-/** Aborts an open transaction against its producer's will, for example after its timeout, and bumps the epoch. */
-export interface AbortTransaction extends TransactionRequest {
-  readonly kind: "abort-transaction"
-}
-
-/**
- * An operator's request to abort a producer's transaction in one partition (KIP-664). If the transaction is still open
- * under a transactional id, it is aborted in all of its partitions, so that it stays atomic.
- */
-export interface WriteAbortMarker extends ProducerIdentity, TopicPartition, Dated {
-  readonly kind: "write-abort-marker"
-}
-
-/** Forgets transactional ids. An id is skipped if it has an open transaction, or was used after `seenSeq`. */
-export interface ExpireTransactionalIds extends Dated {
-  readonly kind: "expire-transactional-ids"
-  readonly transactionalIds: ReadonlyArray<string>
-}
+export type TransactionCommand = Exclude<EncodedCommand, { kind: "end-transaction" }> | EndTransaction
 
 /** The array index is the number that agents send to each other, so an index must never be reused. */
 export const TRANSACTION_RESULTS = [
@@ -116,54 +160,47 @@ export const TRANSACTION_RESULTS = [
 ] as const
 
 /** The identity is the one that the producer must use from now on. It is -1 and -1 unless the result is `done`. */
-export interface TransactionResult extends ProducerIdentity {
-  readonly result: (typeof TRANSACTION_RESULTS)[number]
-}
+export const transactionResultField = record({
+  result: oneOf("result", TRANSACTION_RESULTS),
+  producerId: numberOrNone("producer id"),
+  producerEpoch: numberOrNone("producer epoch")
+})
+export type TransactionResult = ValueOf<typeof transactionResultField>
 
 export const NO_PRODUCER: ProducerIdentity = { producerId: -1, producerEpoch: -1 }
 
-/** Gives a transactional id a new identity, and creates the id if necessary. No transaction of the id is open. */
-export interface ProducerInitialized {
-  readonly kind: "producer-initialized"
-  readonly transactionalId: string
-  readonly owner: ProducerOwner
-  readonly timeoutMs: number
-  readonly identity: ProducerIdentity
-  /** The identity with which the producer may repeat this request. */
-  readonly previous: ProducerIdentity | undefined
-  readonly atMs: number
+export const TRANSACTION_EFFECTS = {
+  /** Gives a transactional id a new identity, and creates the id if necessary. No transaction of the id is open. */
+  "producer-initialized": record({
+    transactionalId,
+    owner,
+    timeoutMs,
+    identity: identityField,
+    /** The identity with which the producer may repeat this request. */
+    previous: optional("previous identity", identityField),
+    atMs
+  }),
+  /** Adds to a producer's transaction, and begins one if none is open. An accepted transactional batch does so too. */
+  "transaction-extended": record({
+    producerId,
+    partitions: list("transaction's partitions", 2, record({ topicId: topic("transaction's topic"), partition })),
+    groups: list("transaction's groups", 2, record({ groupId: text("group id"), offsets: stagedOffsets })),
+    atMs
+  }),
+  /**
+   * Ends a producer's transaction. A commit also commits the staged offsets, unless their topics have been purged. The
+   * markers are in the preceding `runs-inlined` effect of the same entry.
+   */
+  "transaction-ended": record({
+    producerId,
+    outcome: outcomeField,
+    /** The producer's new identity, if the epoch is bumped. */
+    next: optional("next identity", identityField),
+    atMs
+  }),
+  "transactional-ids-expired": record({ transactionalIds })
 }
-
-export interface GroupOffsetsToCommit {
-  readonly groupId: string
-  readonly offsets: ReadonlyArray<OffsetToCommit>
-}
-
-/** Adds to a producer's transaction, and begins one if none is open. An accepted transactional batch does so too. */
-export interface TransactionExtended {
-  readonly kind: "transaction-extended"
-  readonly producerId: number
-  readonly partitions: ReadonlyArray<TopicPartition>
-  readonly groups: ReadonlyArray<GroupOffsetsToCommit>
-  readonly atMs: number
-}
-
-/**
- * Ends a producer's transaction. A commit also commits the staged offsets, unless their topics have been purged. The
- * markers are in the preceding `runs-inlined` effect of the same entry.
- */
-export interface TransactionEnded {
-  readonly kind: "transaction-ended"
-  readonly producerId: number
-  readonly outcome: TransactionOutcome
-  /** The producer's new identity, if the epoch is bumped. */
-  readonly next: ProducerIdentity | undefined
-  readonly atMs: number
-}
-
-export interface TransactionalIdsExpired {
-  readonly kind: "transactional-ids-expired"
-  readonly transactionalIds: ReadonlyArray<string>
-}
-
-export type TransactionEffect = ProducerInitialized | TransactionExtended | TransactionEnded | TransactionalIdsExpired
+export type TransactionEffect = AllTagged<typeof TRANSACTION_EFFECTS>
+export type ProducerInitialized = Extract<TransactionEffect, { kind: "producer-initialized" }>
+export type TransactionExtended = Extract<TransactionEffect, { kind: "transaction-extended" }>
+export type TransactionEnded = Extract<TransactionEffect, { kind: "transaction-ended" }>

@@ -1,23 +1,31 @@
 /** The partitions and staged offsets of one open transaction [pure]. Only transaction-table.ts modifies it. */
 import { type Uuid } from "#core/model/uuid.ts"
-import { type OffsetToCommit, partitionKeyOf, type TopicPartition } from "#core/log/format/partition.ts"
+import {
+  type OffsetToCommit,
+  PARTITION_FIELDS,
+  partitionKeyOf,
+  type TopicPartition
+} from "#core/log/format/partition.ts"
+import { type Field, list, number, record, text, type ValueOf } from "#core/log/format/field.ts"
+import { OFFSET_FIELDS } from "./format.ts"
 
 /** The estimated memory use of the parts of a transaction. The limits on open transactions count these sizes. */
 export const PARTITION_BYTES = 48
 export const bytesOfGroup = (groupId: string): number => 256 + groupId.length
 export const bytesOfOffset = ({ metadata }: OffsetToCommit): number => 192 + metadata.length
 
-export interface StagedOffset extends OffsetToCommit {
+const stagedOffsetField = record({
+  topicId: PARTITION_FIELDS.topicId,
+  ...OFFSET_FIELDS,
   /**
    * The seq of the entry that staged the offset. Of two offsets for a partition, the one that was staged later wins.
    */
-  readonly stagedSeq: number
-}
+  stagedSeq: number("seq of a staged offset")
+})
+export type StagedOffset = ValueOf<typeof stagedOffsetField>
 
-interface StagedGroup {
-  readonly groupId: string
-  readonly offsets: ReadonlyArray<StagedOffset>
-}
+const stagedGroupField = record({ groupId: text("group id"), offsets: list("staged offsets", 22, stagedOffsetField) })
+type StagedGroup = ValueOf<typeof stagedGroupField>
 
 /** The entry that makes a change, and the database's time of that entry. */
 export interface Moment {
@@ -133,5 +141,30 @@ export class OpenTransaction {
     for (const [topicId, partitions] of this.partitionsByTopic) copy.partitionsByTopic.set(topicId, new Set(partitions))
     for (const [groupId, offsets] of this.offsetsByGroup) copy.offsetsByGroup.set(groupId, new Map(offsets))
     return copy
+  }
+}
+
+const openContents = record({
+  startedAtMs: number("transaction's start time"),
+  startedSeq: number("seq of a transaction's start"),
+  partitions: list("transaction's partitions", 17, record(PARTITION_FIELDS)),
+  groups: list("transaction's groups", 2, stagedGroupField)
+})
+
+/** No table has this generation, so a table copies a restored transaction before it changes it. */
+const RESTORED = -1
+
+export const openField: Field<OpenTransaction> = {
+  write: (writer, open, topicIds) => {
+    const { startedAtMs, startedSeq } = open
+    const contents = { startedAtMs, startedSeq, partitions: open.partitions(), groups: open.groups() }
+    openContents.write(writer, contents, topicIds)
+  },
+  read: (reader, topicIds) => {
+    const { startedAtMs, startedSeq, partitions, groups } = openContents.read(reader, topicIds)
+    const open = new OpenTransaction({ seq: startedSeq, atMs: startedAtMs }, RESTORED)
+    for (const partition of partitions) open.addPartition(partition)
+    for (const { groupId, offsets } of groups) open.stageOffsets(groupId, offsets)
+    return open
   }
 }

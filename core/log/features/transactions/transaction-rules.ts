@@ -28,7 +28,6 @@ import {
   NO_PRODUCER,
   type StageOffsets,
   type TransactionEffect,
-  type TransactionEnded,
   type TransactionExtended,
   type TransactionRequest,
   type TransactionResult,
@@ -283,14 +282,10 @@ const end = (
   const marker = { outcome, producerId, producerEpoch: producerEpoch + (bumpsEpoch ? 1 : 0) }
   writeMarkers(context, marker, open?.partitions() ?? [])
   const next = bumpsEpoch ? nextIdentity(context, producer) : undefined
-  emitEnd(context, { producerId, outcome, next })
+  const effect = { kind: "transaction-ended", producerId, outcome, next, atMs: context.databaseMs } as const
+  applyEnd(context.overlay, effect, context.overlay.seq)
+  context.emit(effect)
   return next ?? producer
-}
-
-const emitEnd = ({ overlay, emit, databaseMs }: Context, end: Omit<TransactionEnded, "kind" | "atMs">): void => {
-  const effect = { kind: "transaction-ended", ...end, atMs: databaseMs } as const
-  applyEnd(overlay, effect, overlay.seq)
-  emit(effect)
 }
 
 interface Marker extends ProducerIdentity {
@@ -332,11 +327,15 @@ export const writeMarkers = (context: DecideContext, marker: Marker, places: Rea
     const place = { topicId, partition: index, byteOffset, byteLength: stored.length, crc: crc32c(stored) }
     runs.push({ ...place, timestampType: "create", batches, baseOffset, excluded: [] })
   }
+  emitMarkerRuns(context, runs, bytes.subarray(0, runs.length * template.length))
+}
+
+/** Adds inline runs that the sequencer has built to the entry. They count against its limit on markers. */
+export const emitMarkerRuns = (context: DecideContext, runs: ReadonlyArray<CommittedRun>, bytes: Buffer): void => {
   if (runs.length === 0) return
-  const used = bytes.subarray(0, runs.length * template.length)
-  overlay.inline.markerCount += runs.length
-  overlay.inline.addBytes(used.length)
-  context.emit({ kind: "runs-inlined", appendTimeMs: timestampMs, bytes: used, runs })
+  context.overlay.inline.markerCount += runs.length
+  context.overlay.inline.addBytes(bytes.length)
+  context.emit({ kind: "runs-inlined", appendTimeMs: context.databaseMs, bytes, runs })
 }
 
 /** Returns the producer of the request's transactional id, if the request has that producer's current identity. */

@@ -10,38 +10,48 @@
 import { assert } from "#core/model/assert.ts"
 import { Tally } from "#core/model/collections/tally.ts"
 import { type ProducerOwner } from "#core/security/rules/producer-owner.ts"
-import { isSameIdentity, type ProducerInitialized, type TransactionEnded, type TransactionExtended } from "./format.ts"
-import { type Moment, OpenTransaction, type StagedOffset } from "./open-transaction.ts"
+import {
+  identityField,
+  isSameIdentity,
+  outcomeField,
+  type ProducerInitialized,
+  type TransactionEnded,
+  type TransactionExtended
+} from "./format.ts"
+import { type Moment, openField, OpenTransaction, type StagedOffset } from "./open-transaction.ts"
 import { partitionKeyOf, type TopicPartition } from "#core/log/format/partition.ts"
-import { type CommittedRun, type ProducerIdentity } from "#core/log/format/run.ts"
-import { type TransactionOutcome } from "#core/segment/run-summary.ts"
+import { type CommittedRun } from "#core/log/format/run.ts"
 import { type GroupCommit, type GroupLogs } from "../groups/group-log.ts"
 import { OVERLAY_GENERATION } from "#core/log/state/captures.ts"
 import { commitKeptOffsets, type KeptTopic } from "#core/log/state/kept-topic.ts"
 import { type TopicLog } from "#core/log/state/topic-log.ts"
 import { type Uuid } from "#core/model/uuid.ts"
+import { flag, number, optional, record, text, type ValueOf } from "#core/log/format/field.ts"
 
-export interface TransactionalProducer extends ProducerIdentity {
-  readonly transactionalId: string
+export const transactionalProducerField = record({
+  transactionalId: text("transactional id"),
+  producerId: number("producer id"),
+  producerEpoch: number("producer epoch"),
   /** The principal that created the transactional id. */
-  readonly owner: ProducerOwner
-  readonly timeoutMs: number
+  owner: optional("owner", number("transactional id's owner")),
+  timeoutMs: number("transaction timeout"),
   /** The identity before the last epoch bump. A producer that missed the response repeats its request with it. */
-  readonly previous: ProducerIdentity | undefined
-  readonly open: OpenTransaction | undefined
+  previous: optional("previous identity", identityField),
+  open: optional("open transaction", openField),
   /** The outcome of the last transaction, or undefined if none has ended since the producer was initialized. */
-  readonly lastOutcome: TransactionOutcome | undefined
+  lastOutcome: optional("last outcome", outcomeField),
   /** The start time of that transaction. */
-  readonly lastStartedAtMs: number | undefined
+  lastStartedAtMs: optional("last start time", number("last transaction's start time")),
   /** Whether that transaction had the producer's current epoch, as is usual in protocol 1. */
-  readonly isEpochReused: boolean
+  isEpochReused: flag("reuse of an epoch"),
   /** The seq of the entry that last initialized the producer. */
-  readonly initializedSeq: number
+  initializedSeq: number("seq of the initialization"),
   /** The seq of the entry that ended the last transaction, or 0 if there was none. */
-  readonly endedSeq: number
+  endedSeq: number("seq of the last transaction's end"),
   /** The database's time of the later of those two entries. */
-  readonly changedAtMs: number
-}
+  changedAtMs: number("time of a transactional id's change")
+})
+export type TransactionalProducer = ValueOf<typeof transactionalProducerField>
 
 export type TransactionTableView = Pick<
   TransactionTable,
@@ -336,12 +346,8 @@ export class TransactionTable {
 const setMember = <Member>(set: Set<Member>, member: Member, isMember: boolean): void =>
   void (isMember ? set.add(member) : set.delete(member))
 
-export interface TransactionsView {
+export interface TransactionsState {
   /** The transactional ids, with their open transactions. */
-  readonly transactions: TransactionTableView
-}
-
-export interface TransactionsState extends TransactionsView {
   readonly transactions: TransactionTable
 }
 

@@ -25,7 +25,7 @@ import {
   TOPIC
 } from "../log-builders.ts"
 import { type BatchCommitResult, type CommitSegmentResult } from "#core/log/features/segments/format.ts"
-import { type DeleteRecordsResult } from "#core/log/features/topics/topic-rules.ts"
+import { type DeleteRecordsResult } from "#core/log/features/topics/format.ts"
 
 const firstBatch = (answer: unknown): BatchCommitResult => (answer as CommitSegmentResult).runs[0]![0]!
 

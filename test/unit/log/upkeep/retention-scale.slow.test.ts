@@ -14,7 +14,7 @@ import { makeRetention } from "#core/log/upkeep/retention.ts"
 import { limits } from "#core/model/limits.ts"
 import { idOf, NOW_MS, TOPIC } from "../log-builders.ts"
 import { memoryStore } from "../log-harness.ts"
-import { type LogStart } from "#core/log/features/topics/topic-rules.ts"
+import { type LogStart } from "#core/log/features/topics/format.ts"
 
 const CALL_MS = 65
 const PARTITIONS = 100_000

@@ -22,7 +22,7 @@ import { feedUpdateOf, promotionCommandOf } from "../features/feeds/feed-builder
 import { requestOf } from "../features/snapshots/snapshot-builders.ts"
 import { appendEffects, appendDecided, sequencerOf } from "./index-flusher-harness.ts"
 import { type RunSummary } from "#core/segment/run-summary.ts"
-import { type DeleteRecords } from "#core/log/features/topics/topic-rules.ts"
+import { type DeleteRecords } from "#core/log/features/topics/format.ts"
 
 interface Clock {
   nowMs: number
