@@ -93,6 +93,15 @@ export class UnconfirmedEntries {
     return this.byId.values()
   }
 
+  /** Returns the groups with this name whose deletion is unconfirmed, by entry id. */
+  deletionsOf(groupId: string): ReadonlyMap<number, Group> {
+    const deletions = new Map<number, Group>()
+    for (const [id, { group, confirmation }] of this.byId) {
+      if (confirmation.kind === "ended" && group.groupId === groupId) deletions.set(id, group)
+    }
+    return deletions
+  }
+
   /** Drops all entries. Ids are never reused, so a late confirmation matches no entry. */
   clear(): void {
     this.byId.clear()

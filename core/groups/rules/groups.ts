@@ -308,7 +308,7 @@ export class Groups {
     if (entry === undefined) return event.actions
     const { group, confirmation } = entry
     if ("responses" in confirmation) event.respond(confirmation.responses, errorCode)
-    if (confirmation.kind === "ended" && errorCode !== errorCodes.NONE && !this.byId.has(group.groupId)) {
+    if (confirmation.kind === "ended" && errorCode !== errorCodes.NONE && !this.hasSuccessor(group.groupId, id)) {
       group.revive()
       this.byId.set(group.groupId, group)
     }
@@ -351,12 +351,33 @@ export class Groups {
   /** Creates a classic group. If `before` is given, it is an empty KIP-848 group that the new group replaces. */
   private createClassic(groupId: string, before?: ConsumerGroup): ClassicGroup {
     const group = new ClassicGroup(groupId, this.usage)
-    if (before !== undefined) {
-      group.leftovers = [GROUP_KEY, ...before.dirty, ...(before.writing ?? [])]
-      group.hasOffsets = before.hasOffsets
-    }
+    group.leftovers = this.leftoversFor(groupId, before)
+    group.hasOffsets = before?.hasOffsets ?? false
     this.install(group)
     return group
+  }
+
+  /**
+   * Returns the keys of the KIP-848 records that a new group must remove. They belong to the empty group that it
+   * replaces, or to deleted groups with its name, because an unconfirmed deletion may still fail.
+   */
+  private leftoversFor(groupId: string, before: Group | undefined): Array<string> {
+    const earlier = before === undefined ? [...this.unconfirmed.deletionsOf(groupId).values()] : [before]
+    const keys = earlier.flatMap((group) =>
+      group.type === "classic" ? group.leftovers : [GROUP_KEY, ...group.dirty, ...(group.writing ?? [])]
+    )
+    return [...new Set(keys)].filter((key) => key !== CLASSIC_GROUP_KEY)
+  }
+
+  /** Whether a newer group has taken the name, and so the leftovers, of the group that this entry deletes. */
+  private hasSuccessor(groupId: string, deletionId: number): boolean {
+    return (
+      this.byId.has(groupId) ||
+      this.unconfirmed
+        .deletionsOf(groupId)
+        .keys()
+        .some((id) => id > deletionId)
+    )
   }
 
   private install(group: Group): void {
@@ -397,7 +418,7 @@ export class Groups {
     // The deletion of an earlier group with this name may not have reached the log, so always remove that group's
     // records.
     group.dirty.add(CLASSIC_GROUP_KEY).add(GROUP_KEY)
-    for (const key of before?.leftovers ?? []) group.dirty.add(key)
+    for (const key of this.leftoversFor(groupId, before)) group.dirty.add(key)
     return group
   }
 

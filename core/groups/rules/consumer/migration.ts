@@ -64,7 +64,7 @@ export const upgraded = (
   }
   const group = new ConsumerGroup(groupId, classic.usage, known.patterns)
   group.epoch = group.assignmentEpoch = generation
-  group.dirty.add(CLASSIC_GROUP_KEY).add(GROUP_KEY)
+  for (const key of [CLASSIC_GROUP_KEY, GROUP_KEY, ...classic.leftovers]) group.dirty.add(key)
   for (const member of members) {
     group.add(member)
     group.wakeBy(member.sessionEndsMs)

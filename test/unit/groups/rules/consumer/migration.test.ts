@@ -303,3 +303,65 @@ describe("a consumer group", () => {
     )
   })
 })
+
+describe("a takeover after failed entries does not find that a partition belongs to two members", () => {
+  const FAILED = errorCodes.COORDINATOR_NOT_AVAILABLE
+  const remove = (script: ConsumerScript): number =>
+    script.call((token) => script.groups.delete(token, GROUP, script.nowMs))
+
+  /** An empty group whose last member is still in the log. */
+  const emptied = (): ConsumerScript => {
+    const script = new ConsumerScript()
+    script.heartbeat("a", 0)
+    script.confirmsWith = FAILED
+    script.heartbeat("a", -1)
+    return script
+  }
+
+  const membersAfterTakeover = (script: ConsumerScript): ReadonlyArray<string> => {
+    script.confirmsWith = errorCodes.NONE
+    script.heartbeat("z", 0)
+    script.takeOver()
+    return [...script.group.members.keys()]
+  }
+
+  it("if a group is upgraded after its conversion to a classic group has failed", () => {
+    const script = emptied()
+    const token = join(script, "")
+    script.pass(10_000)
+    assert.sameMembers([...membersAfterTakeover(script)], [joined(script, token).memberId, "z"])
+  })
+
+  it.each(["consumer", "classic"])("if a %s group is created during a deletion that fails", (type) => {
+    const script = emptied()
+    script.confirmsWith = false
+    remove(script)
+    if (type === "consumer") script.ask("z", 0)
+    else script.groups.noteOffsets(GROUP)
+    script.settle(FAILED)
+    assert.deepStrictEqual(membersAfterTakeover(script), ["z"])
+  })
+
+  it("if the deletions of a group and of its successor both fail", () => {
+    const script = emptied()
+    script.confirmsWith = false
+    remove(script)
+    script.ask("b", 0)
+    script.ask("b", -1)
+    remove(script)
+    for (const code of [FAILED, errorCodes.NONE, FAILED]) script.settle(code)
+    assert.deepStrictEqual(membersAfterTakeover(script), ["z"])
+  })
+})
+
+describe("a classic group that replaces a KIP-848 group that was never written", () => {
+  it("does not remove its own record", () => {
+    const script = new ConsumerScript()
+    script.confirmsWith = errorCodes.COORDINATOR_NOT_AVAILABLE
+    script.heartbeat("a", 0)
+    script.heartbeat("a", -1)
+    script.confirmsWith = errorCodes.NONE
+    join(script, "")
+    assert.deepStrictEqual([...(script.log.groups.get(GROUP)?.keys() ?? [])], ["classic"])
+  })
+})
