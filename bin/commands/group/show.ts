@@ -105,7 +105,7 @@ const memberLines = ({ type, members, partitions }: GroupReport): Lines => {
 
 /**
  * A record that blocks a client also stops its other partitions, where the lag may grow faster. Their records have
- * usually arrived later, so this returns the partition with the oldest next record.
+ * usually arrived later, so this returns the partition with the oldest next record, even if that is not committed.
  */
 const findSuspect = Effect.fnUntraced(function* (cluster: Cluster, group: GroupReport, worst: PartitionReport) {
   const isBlockedToo = ({ offset, lag, pace, owner }: PartitionReport): boolean =>
@@ -113,11 +113,11 @@ const findSuspect = Effect.fnUntraced(function* (cluster: Cluster, group: GroupR
   const rows = group.partitions.filter((row) => row === worst || isBlockedToo(row))
   const read = (row: PartitionReport) => {
     const from = Math.max(row.offset, row.logStartOffset ?? 0)
-    return Effect.map(findNextRecord(cluster, { ...row, offset: from }, true), (next) => ({ row, from, next }))
+    return Effect.map(findNextRecord(cluster, { ...row, offset: from }, false), (first) => ({ row, from, first }))
   }
   const { suspectsMax, requestsInFlight } = groupCommandLimits
   const found = yield* Effect.forEach(rows.slice(0, suspectsMax), read, { concurrency: requestsInFlight })
-  const timeOf = ({ next }: (typeof found)[number]): number => next?.timestamp ?? Infinity
+  const timeOf = ({ first }: (typeof found)[number]): number => first?.timestamp ?? Infinity
   return { ...found.reduce((oldest, each) => (timeOf(each) < timeOf(oldest) ? each : oldest)), suspects: rows.length }
 })
 
@@ -135,8 +135,10 @@ const nextSteps = Effect.fnUntraced(function* (cluster: Cluster, group: GroupRep
   }
   const worst = blockingOf(group)
   if (worst === undefined) return []
-  const { row, from, next, suspects } = yield* findSuspect(cluster, group, worst)
+  const { row, from, first, suspects } = yield* findSuspect(cluster, group, worst)
   const { topic, partition } = row
+  // A group does not report its isolation level, so the steps cover both if their next records differ.
+  const next = first?.timestamp === undefined ? first : yield* findNextRecord(cluster, { ...row, ...first }, true)
   const offset = next?.offset
   const doubt = `Any of ${suspects} partitions may have the record that blocks them, so confirm it in the application's log.`
   const show = (at: number, ...more: Lines): string =>
@@ -152,9 +154,7 @@ const nextSteps = Effect.fnUntraced(function* (cluster: Cluster, group: GroupRep
     maySkip
       ? [how, commandLine("group reset", group.name, "--topic", topic, "--partition", partition, "--to-offset", at + 1)]
       : []
-  // A group does not report its isolation level, so the steps cover both if their next records differ.
-  const first = offset === from ? next : yield* findNextRecord(cluster, { ...row, offset: from }, false)
-  const isHidden = first?.timestamp !== undefined && first.offset < (offset ?? Infinity)
+  const isHidden = first !== undefined && first.offset < (offset ?? Infinity)
   return [
     ...(suspects > 1 ? [doubt] : []),
     ...(isHidden ? [UNCOMMITTED, show(first.offset, "--read-uncommitted"), ...skip(first.offset), COMMITTED] : []),

@@ -209,9 +209,10 @@ it.live(
   "describe skips only a record that it shows, and does not call a group with a hidden topic caught up",
   story(async ({ defaults, client, run, json, accepted }) => {
     await client.createTopic("ledger")
-    for (const outcome of ["committed", "aborted", "committed", "open"] as const) {
+    const startMs = Date.now()
+    for (const [index, outcome] of (["committed", "aborted", "committed", "open"] as const).entries()) {
       const transaction = await beginTransaction(client, "writer", 1, ["ledger"])
-      await produce(client, "ledger", { ...batchAt(Date.now()), baseSequence: 0 }, transaction)
+      await produce(client, "ledger", { ...batchAt(startMs + 10 * index), baseSequence: 0 }, transaction)
       if (outcome !== "open") await endTransaction(client, transaction, outcome)
     }
     const stepsAt = async (toOffset: number, name = "app") => (
@@ -223,6 +224,11 @@ it.live(
     for (const offset of [1, 2])
       assert.match(await stepsAt(offset), /--offset 2 --count 1 --read-uncommitted .*--to-offset 3 .*--to-offset 5 /s)
     assert.notInclude(await stepsAt(3), "uncommitted")
+    // Only the aborted record is older than the record that waits in the other topic.
+    await client.createTopic("later")
+    await produce(client, "later", batchAt(startMs + 15))
+    await run(reset, "both", { topics: ["later"], toEarliest: true, create: "consumer" })
+    assert.match(await stepsAt(2, "both"), /Any of 2 partitions .*topic consume ledger .* --read-uncommitted /s)
     assert.include(await stepsAt(6), "--offset 6 --count 1 --read-uncommitted ")
     assert.notInclude(await stepsAt(6), "group reset")
     assert.match(await stepsAt(0, "-app"), /group reset --topic .* -- -app\n/)
