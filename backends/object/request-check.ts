@@ -74,8 +74,9 @@ export const findKeyProblem = (key: string): string | undefined => {
 
 const findPutProblem = (key: string, chunks: ReadonlyArray<Uint8Array>): string | undefined => {
   const bytes = bytesOf(chunks)
-  if (bytes <= limits.objectBytesMax) return findKeyProblem(key)
-  return findKeyProblem(key) ?? `body must have at most ${limits.objectBytesMax} bytes, has ${bytes}`
+  const problem = findKeyProblem(key)
+  if (problem !== undefined || bytes <= limits.objectBytesMax) return problem
+  return `body must have at most ${limits.objectBytesMax} bytes, has ${bytes}`
 }
 
 const findGetProblem = (key: string, range: ByteRange | undefined): string | undefined =>

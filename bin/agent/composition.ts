@@ -70,6 +70,7 @@ import * as Rewriter from "#replication/rewrite/rewriter.ts"
 import * as Scrub from "#replication/copies/scrub/background-scrub.ts"
 import { scrubLimits } from "#replication/copies/limits.ts"
 import * as AgentStatus from "#reports/status/agent-status.ts"
+import { type StatusParts } from "#reports/status/own-report.ts"
 import { indexPageCacheBytesOf } from "#core/config/memory-budgets.ts"
 import { IndexPageCacheBytes } from "#core/fetch/index-pages.ts"
 import * as AgentGroupJoin from "#regions/agent-group-join.ts"
@@ -81,7 +82,7 @@ import { type AgentGroup } from "#core/model/agent-group.ts"
 
 export const SHARD = 0
 
-export interface AgentParts extends AgentStatus.StatusParts {
+export interface AgentParts extends StatusParts {
   /** The agent's name, region and zone, and the address at which other agents reach it. */
   readonly agent: Omit<Membership.MembershipOptions["agent"], "host" | "port">
   readonly roles: ReadonlyArray<Role>

@@ -182,10 +182,11 @@ const readUsable = Effect.fnUntraced(function* (
 })
 
 /** Logs the restart before the agent stops. The HTTP port reports the restart until the agent is ready again. */
-const announceRestart = (http: HttpState): Effect.Effect<void> => {
-  http.restarting()
-  return logEvent("topology.changed")
-}
+const announceRestart = (http: HttpState): Effect.Effect<void> =>
+  Effect.andThen(
+    Effect.sync(() => http.restarting()),
+    logEvent("topology.changed")
+  )
 
 /** Checks the ports first, because the new topology may have changed them. */
 const runAgain: typeof runAgent = (plan, process) => Effect.andThen(requireFreePorts(plan), runAgent(plan, process))

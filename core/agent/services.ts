@@ -85,7 +85,7 @@ export const makeServices = Effect.fnUntraced(function* (
     log: { ...log, barrier: clientBarrier(log.barrier, cluster, yield* DatabaseOutage) },
     archive: yield* ArchiveWaits,
     writeHold: yield* WriteHold,
-    /** See security/cut-off.ts. */
+    /** See core/security/requests/cut-off.ts. */
     isCutOff: yield* IsCutOff,
     cluster,
     coordinator: yield* GroupCoordinator,

@@ -1,6 +1,7 @@
 /** The fields that several API tables have. */
 import { array, int16, int32, int64, int8, string, struct, uuid } from "./schema.ts"
 
+/** The value that `authorized_operations` fields have if the client did not request them. */
 export const OPERATIONS_UNKNOWN = -2_147_483_648
 
 export const partitionErrors = { name: string(), partitions: array({ partitionIndex: int32(), errorCode: int16() }) }

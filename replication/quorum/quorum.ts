@@ -124,7 +124,7 @@ export const make = Effect.fnUntraced(function* (
   return Context.make(SegmentStore, store).pipe(Context.add(QuorumStatus, status))
 })
 
-/** `BucketState` describes the fields that it has too. */
+/** See `BucketState` for the other fields. */
 const statusOf = (state: BucketState, isStalled: boolean) => ({
   name: state.bucket.name,
   region: state.bucket.region,

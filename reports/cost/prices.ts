@@ -167,20 +167,19 @@ export const parsePrices = (written: unknown): PriceTable | ReadonlyArray<Proble
     const refuse = (message: string, path = kind): void => void problems.push({ path, message })
     if (known === undefined) refuse(unknownNameText("kind of bucket", kind, [...PRICE_KINDS, SERVICES_KEY]))
     else if (!isObject(fields)) refuse(`${showValue(fields)} is not an object with prices: write { "put": 0.005 }`)
-    else {
-      for (const [field, value] of Object.entries(fields)) {
-        const parsed = parseField(field, value)
-        if (typeof parsed === "string") refuse(parsed, `${kind}.${field}`)
-        else
-          table[known] = {
-            ...table[known],
-            ...parsed,
-            toBeChecked: table[known].toBeChecked.filter((each) => each !== field)
-          }
-      }
-    }
+    else table[known] = withFields(table[known], fields, (message, field) => refuse(message, `${kind}.${field}`))
   }
   return problems.length === 0 ? table : problems
+}
+
+const withFields = (listed: Prices, fields: object, refuse: (message: string, field: string) => void): Prices => {
+  const prices = { ...listed, toBeChecked: listed.toBeChecked.filter((field) => !(field in fields)) }
+  for (const [field, written] of Object.entries(fields)) {
+    const parsed = parseField(field, written)
+    if (typeof parsed === "string") refuse(parsed, field)
+    else Object.assign(prices, parsed)
+  }
+  return prices
 }
 
 const TEXT_FIELDS = ["title", "source", "asOf"] as const

@@ -6,13 +6,7 @@ import { QUORUM_SET } from "#core/model/topic-placement.ts"
 import { PeerDirectory } from "#core/ports/peer-directory.ts"
 import { drainedRegions } from "#regions/drained-regions.ts"
 import { type AgentReport } from "#regions/agent-report.ts"
-import { type TopologyFile } from "#regions/topology/change.ts"
-import { type PeerRollout } from "#regions/topology/peer-rollout.ts"
-import { type RestartTurns } from "#regions/topology/restart-turns.ts"
 import { type BucketSets } from "#regions/topology/topology.ts"
-import { type TopologyWatch } from "#regions/topology/watch.ts"
-import { type KnownBuckets } from "#replication/buckets/known-buckets.ts"
-import { type Ownership } from "#replication/buckets/ownership.ts"
 import { BackgroundScrubStatus } from "#replication/copies/scrub/background-scrub.ts"
 import { MoveStatus } from "#replication/copies/tiering/tiering.ts"
 import { IndexPages } from "#core/fetch/index-pages.ts"
@@ -23,7 +17,7 @@ import { type Notes } from "./overview/remedies.ts"
 import { withAllPartitions } from "./sections/topics/collect.ts"
 import { makeStatusBoard } from "./status-board.ts"
 import { StatusCommand } from "./status-request.ts"
-import { makeOwnReport } from "./own-report.ts"
+import { makeOwnReport, type StatusParts } from "./own-report.ts"
 import { WriteHold, WRITES_ARE_HELD } from "#core/ports/write-hold.ts"
 import { Metrics } from "#core/telemetry/metrics.ts"
 import * as Readiness from "./readiness.ts"
@@ -45,32 +39,6 @@ export class AgentStatus extends Context.Service<
 >()("meridian/reports/status/AgentStatus") {}
 
 export const statusHandlers = AgentStatus.useSync((status) => implement(StatusCommand, { show: () => status.cluster }))
-
-/** The objects that manage a change of the topology file. They outlive the restart that the change causes. */
-export interface TopologyChanges {
-  readonly watch: Pick<TopologyWatch, "isWaiting" | "refusedWhy">
-  readonly restartTurns: RestartTurns
-  readonly knownBuckets: KnownBuckets
-  readonly peerRollout: PeerRollout
-}
-
-/** The facts that only the process and its adapters know. */
-export interface ProcessFacts {
-  readonly version: string
-  readonly uptimeMs: () => number
-  readonly database: () => Omit<AgentReport["database"], "silentForMs">
-  /** Problems that do not stop the agent, such as a certificate that expires soon. */
-  readonly warnings: (state: CommitLog["Service"]["state"]) => Notes
-  /** See `AgentReport`. */
-  readonly httpAddress?: string | undefined
-}
-
-export interface StatusParts {
-  readonly file: Pick<TopologyFile, "topology" | "changedAtMs">
-  readonly ownership: Ownership
-  readonly changes: TopologyChanges
-  readonly process: ProcessFacts
-}
 
 /** Must be built after the Kafka listeners have opened. */
 export const layer = (parts: StatusParts & { readonly bucketSets: BucketSets; readonly clientPort: number }) =>

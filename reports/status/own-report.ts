@@ -17,14 +17,18 @@ import { QuorumStatus } from "#replication/quorum/quorum.ts"
 import { RepairStatus } from "#replication/copies/repair/repairer.ts"
 import { BackgroundScrubStatus } from "#replication/copies/scrub/background-scrub.ts"
 import { truncate } from "#core/model/text/user-text.ts"
-import { type OwnedBucket } from "#replication/buckets/ownership.ts"
+import { type OwnedBucket, type Ownership } from "#replication/buckets/ownership.ts"
 import { type AgentReport } from "#regions/agent-report.ts"
 import { type Traffic } from "./overview/overview.ts"
 import { type Notes } from "./overview/remedies.ts"
 import { statusLimits } from "./limits.ts"
 import { type Counts, RateWindow } from "./rate-window.ts"
 import { sharedSettings } from "./overview/topology-problems.ts"
-import { type StatusParts } from "./agent-status.ts"
+import { type TopologyFile } from "#regions/topology/change.ts"
+import { type PeerRollout } from "#regions/topology/peer-rollout.ts"
+import { type RestartTurns } from "#regions/topology/restart-turns.ts"
+import { type TopologyWatch } from "#regions/topology/watch.ts"
+import { type KnownBuckets } from "#replication/buckets/known-buckets.ts"
 import { WriteCheck } from "#core/ports/write-check.ts"
 import { startBackgroundTask } from "#core/runtime/background-task.ts"
 import { type Collector } from "./collector.ts"
@@ -33,7 +37,33 @@ import { logLimits } from "#core/log/limits.ts"
 import { FollowedLog } from "#core/log/tail/followed-log.ts"
 import { durationText } from "#core/model/text/formatting.ts"
 
-export interface OwnReportParts extends StatusParts {
+/** The objects that manage a change of the topology file. They outlive the restart that the change causes. */
+export interface TopologyChanges {
+  readonly watch: Pick<TopologyWatch, "isWaiting" | "refusedWhy">
+  readonly restartTurns: RestartTurns
+  readonly knownBuckets: KnownBuckets
+  readonly peerRollout: PeerRollout
+}
+
+/** The facts that only the process and its adapters know. */
+export interface ProcessFacts {
+  readonly version: string
+  readonly uptimeMs: () => number
+  readonly database: () => Omit<AgentReport["database"], "silentForMs">
+  /** Problems that do not stop the agent, such as a certificate that expires soon. */
+  readonly warnings: (state: CommitLog["Service"]["state"]) => Notes
+  /** See `AgentReport`. */
+  readonly httpAddress?: string | undefined
+}
+
+export interface StatusParts {
+  readonly file: Pick<TopologyFile, "topology" | "changedAtMs">
+  readonly ownership: Ownership
+  readonly changes: TopologyChanges
+  readonly process: ProcessFacts
+}
+
+interface OwnReportParts extends StatusParts {
   /** See `AgentReport`. */
   readonly clientPort: number
   readonly collectors: ReadonlyArray<Collector<object>>

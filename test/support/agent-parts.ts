@@ -11,7 +11,7 @@ import { type Topology } from "#regions/topology/topology.ts"
 import { KnownBuckets } from "#replication/buckets/known-buckets.ts"
 import * as BucketOwnership from "#replication/buckets/ownership.ts"
 import { RepairStatus } from "#replication/copies/repair/repairer.ts"
-import { type StatusParts } from "#reports/status/agent-status.ts"
+import { type StatusParts } from "#reports/status/own-report.ts"
 
 export const NO_REPAIR = Layer.succeed(RepairStatus, { counters: {}, backlogs: () => [] })
 

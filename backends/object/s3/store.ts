@@ -328,9 +328,9 @@ const headObject = async (bucket: S3Bucket, key: string, call: BucketCall): Prom
   try {
     return { key, objectBytes: (await getObject(bucket, [key, { offset: 0, length: 1 }], call)).objectBytes }
   } catch (error) {
-    const { code, status } = failureOf(error)
+    const { code, status, phase } = failureOf(error)
     // Only an empty object has no first byte.
-    if (code === "InvalidRange" || status === 416) return { key, objectBytes: 0 }
+    if (phase === "request" && (code === "InvalidRange" || status === 416)) return { key, objectBytes: 0 }
     throw error
   }
 }

@@ -90,7 +90,7 @@ export const planAgents = (
   return `port ${both} would be used both for ${uses.get(both)} and for HTTP: change --port-base or --http-port-base`
 }
 
-const parseAgentGroups = ({ groups = [], agentsPerRegion }: PortOptions): OrProblem<ReadonlyArray<AgentGroup>> => {
+const parseAgentGroups = ({ groups, agentsPerRegion }: PortOptions): OrProblem<ReadonlyArray<AgentGroup>> => {
   const agentGroups = groups.map((written) => {
     const name = written.replace(/:read-only$/, "")
     return { name, isReadOnly: name !== written }

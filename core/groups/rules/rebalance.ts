@@ -28,6 +28,7 @@ export const wakeClassic = (event: GroupEvent, group: ClassicGroup): void => {
     ifDue(atMs, () => group.pendingMembers.get(memberId) === atMs && pendingExpired(event, group, memberId))
   for (const member of group.members.values()) {
     const atMs = member.sessionEndsMs
+    if (atMs > event.nowMs) continue
     ifDue(atMs, () => {
       if (group.members.get(member.memberId) !== member || member.sessionEndsMs !== atMs) return
       if (isAlive(member)) event.renewSession(group, member)

@@ -314,7 +314,7 @@ export class PartitionLog implements PartitionState {
     this.topic.captures.beforeChange(this)
   }
 
-  /** Replaces the state with a later one from a checkpoint. */
+  /** Replaces the state with a later one from a checkpoint. The image must have every key, even if its value is undefined. */
   replaceWith(state: PartitionImage): void {
     assert(state.logStartOffset >= this.logStartOffset, "a log start must not decrease")
     assert(state.highWatermark >= this.highWatermark, "a high watermark must not decrease")

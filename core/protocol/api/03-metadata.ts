@@ -7,8 +7,6 @@
 import { api, array, bool, int16, int32, string, uuid } from "../schema.ts"
 import { OPERATIONS_UNKNOWN } from "../shared-fields.ts"
 
-/** The value that `authorized_operations` fields have if the client did not request them. */
-
 export const Metadata = api({
   key: 3,
   name: "Metadata",

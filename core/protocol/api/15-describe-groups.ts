@@ -7,8 +7,6 @@
 import { api, array, bool, bytes, int16, int32, string } from "../schema.ts"
 import { OPERATIONS_UNKNOWN } from "../shared-fields.ts"
 
-/** The value that `authorized_operations` has if the client did not request it. */
-
 export const DescribeGroups = api({
   key: 15,
   name: "DescribeGroups",

@@ -6,8 +6,6 @@
 import { api, array, bool, int16, int32, int8, string, struct, uuid } from "../schema.ts"
 import { OPERATIONS_UNKNOWN } from "../shared-fields.ts"
 
-/** The value that `authorized_operations` has if the client did not request it. */
-
 export const describedAssignment = {
   topicPartitions: array({
     topicId: uuid(),

@@ -7,8 +7,6 @@
 import { api, array, bool, int16, int32, string, struct, uuid } from "../schema.ts"
 import { OPERATIONS_UNKNOWN } from "../shared-fields.ts"
 
-/** The value that `topic_authorized_operations` has if the client did not request it. */
-
 const cursor = struct({ nullable: true, default: null }, { topicName: string(), partitionIndex: int32() })
 
 export const DescribeTopicPartitions = api({

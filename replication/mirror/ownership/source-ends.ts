@@ -39,7 +39,7 @@ export const compareEnds = Effect.fnUntraced(function* (
     behind.set(state.topic, (behind.get(state.topic) ?? 0) + records)
   }
   for (const topic of ahead) behind.delete(topic)
-  return { ends, behind, ahead }
+  return { ends: ends.map(({ topic, partition, offset }) => ({ topic, partition, offset })), behind, ahead }
 })
 
 /**

@@ -240,7 +240,6 @@ const planFedBack = (facts: Facts, status: FedTopicStatus): TopicPlan => {
     sourceTopic: status.sourceTopic,
     stage: holdOf(topic) === undefined ? "fed-back" : "rolling-back",
     sourceProducers: late.length > 0 || isWatched ? late : null,
-
     findingsOf: (situation) => rollbackFindings(situation, status, refusals)
   })
 }
@@ -257,7 +256,6 @@ const planPromoted = (
     sourceTopic,
     stage: unconfirmedMirrorOf(state) === undefined ? "promoted" : "unconfirmed",
     sourceProducers: isWatched ? lateProducersOf(facts, sourceTopic) : null,
-
     findingsOf: (situation) => [
       ...promotedFindings(situation, isMirrorDone),
       // The migration is not complete while the source has a topic that the mirror cannot copy.

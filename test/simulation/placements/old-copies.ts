@@ -7,7 +7,7 @@ import { CheckFailed } from "../engine/check-failed.ts"
 import { type Simulation } from "../simulation.ts"
 import { bucketSetOf } from "./history.ts"
 import { type CommitEffect } from "#core/log/features/segments/format.ts"
-import { type MoveEnded } from "#core/log/features/placement/feature.ts"
+import { type MoveVersion } from "#core/log/features/placement/topic-moves.ts"
 
 export class OldCopies {
   readonly #simulation: Simulation
@@ -50,7 +50,7 @@ export class OldCopies {
       )
   }
 
-  #ended({ topicId, changedSeq }: MoveEnded, seq: number): void {
+  #ended({ topicId, changedSeq }: MoveVersion, seq: number): void {
     const { truth, cluster, freed, placed } = this.#simulation
     const { name, placements } = truth.topics.get(topicId)!
     // An earlier effect of the same entry has started another move.

@@ -6,7 +6,7 @@ import { type PartitionTruth } from "../checkers/truth.ts"
 import { CheckFailed } from "../engine/check-failed.ts"
 import { type Simulation } from "../simulation.ts"
 import { type CommittedRun } from "#core/log/format/run.ts"
-import { type SnapshotRequested } from "#core/log/features/snapshots/snapshots.ts"
+import { type PendingSnapshot } from "#core/log/features/snapshots/snapshots.ts"
 
 export interface TakenSnapshot {
   readonly name: string
@@ -20,7 +20,7 @@ export class SnapshotHistory {
   readonly #live = new Map<number, TakenSnapshot>()
   /** The topic of each compaction plan. */
   readonly #compacting = new Map<Uuid, Uuid>()
-  #pending: (SnapshotRequested & { readonly snapshotId: number }) | undefined
+  #pending: PendingSnapshot | undefined
 
   constructor(simulation: Simulation) {
     this.#simulation = simulation

@@ -8,8 +8,8 @@ import {
   type GroupSettings,
   type JoinResponse,
   type JoinRequest,
+  type LeaveRequest,
   type LeaveResponse,
-  type LeavingMember,
   type MemberProtocol,
   type RequestToken,
   type SyncResponse,
@@ -100,7 +100,7 @@ export class GroupScript {
     return this.error(token)
   }
 
-  leave(...members: ReadonlyArray<Partial<LeavingMember>>): RequestToken {
+  leave(...members: ReadonlyArray<Partial<LeaveRequest["members"][number]>>): RequestToken {
     const token = this.token()
     const leaving = members.map((member) => ({ memberId: "", instanceId: null, reason: null, ...member }))
     this.take(this.groups.leave(token, { groupId: GROUP, members: leaving }, this.nowMs))

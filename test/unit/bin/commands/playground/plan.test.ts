@@ -11,7 +11,7 @@ const plan = (options: {
   httpPortBase?: number
   agentsPerRegion?: number
   groups?: Array<string>
-}) => planAgents({ portBase: 9092, httpPortBase: 8080, agentsPerRegion: 1, ...options }, regions)
+}) => planAgents({ portBase: 9092, httpPortBase: 8080, agentsPerRegion: 1, groups: [], ...options }, regions)
 
 describe("--group", () => {
   it("adds one agent to each region, after the production agents", () => {
@@ -76,7 +76,7 @@ describe("ports", () => {
 
 describe("agents", () => {
   it("are in the regions and zones of an edited topology", () => {
-    const options = { portBase: 9092, httpPortBase: 8080, agentsPerRegion: 3 }
+    const options = { portBase: 9092, httpPortBase: 8080, agentsPerRegion: 3, groups: [] }
     const edited = [
       { name: "home", zones: ["a", "b"] },
       { name: "away", zones: [] }

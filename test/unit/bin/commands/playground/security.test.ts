@@ -10,7 +10,7 @@ import { hostProblem } from "../../../../../bin/security/certificate-check.ts"
 import { loadCertificate } from "../../../../../bin/security/certificate-files.ts"
 import { temporaryDirectory } from "../../temporary-directory.ts"
 
-const FLAGS = { portBase: 9092, httpPortBase: 8080, agentsPerRegion: 16, listeners: [], settings: [] }
+const FLAGS = { portBase: 9092, httpPortBase: 8080, agentsPerRegion: 16, groups: [], listeners: [], settings: [] }
 
 const prepare = Effect.fnUntraced(function* (dir, flags = {}) {
   const found = yield* findTopology(dir, { ...FLAGS, ...flags }, flags.host)
