@@ -68,6 +68,7 @@ interface UnconfirmedEntry {
 /** The unconfirmed entries of all groups, by id. */
 export class UnconfirmedEntries {
   private readonly byId = new Map<number, UnconfirmedEntry>()
+  private readonly deletionsByName = new Map<string, Map<number, Group>>()
   private lastId = 0
 
   get size(): number {
@@ -78,6 +79,8 @@ export class UnconfirmedEntries {
     this.lastId += 1
     this.byId.set(this.lastId, entry)
     entry.group.unconfirmed += 1
+    if (entry.confirmation.kind === "ended")
+      this.deletionsByName.getOrInsert(entry.group.groupId, new Map()).set(this.lastId, entry.group)
     return this.lastId
   }
 
@@ -86,6 +89,8 @@ export class UnconfirmedEntries {
     if (entry === undefined) return undefined
     this.byId.delete(id)
     entry.group.unconfirmed -= 1
+    const deletions = this.deletionsByName.get(entry.group.groupId)
+    if (deletions?.delete(id) && deletions.size === 0) this.deletionsByName.delete(entry.group.groupId)
     return entry
   }
 
@@ -95,16 +100,13 @@ export class UnconfirmedEntries {
 
   /** Returns the groups with this name whose deletion is unconfirmed, by entry id. */
   deletionsOf(groupId: string): ReadonlyMap<number, Group> {
-    const deletions = new Map<number, Group>()
-    for (const [id, { group, confirmation }] of this.byId) {
-      if (confirmation.kind === "ended" && group.groupId === groupId) deletions.set(id, group)
-    }
-    return deletions
+    return this.deletionsByName.get(groupId) ?? new Map()
   }
 
   /** Drops all entries. Ids are never reused, so a late confirmation matches no entry. */
   clear(): void {
     this.byId.clear()
+    this.deletionsByName.clear()
   }
 }
 
