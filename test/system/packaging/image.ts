@@ -32,7 +32,8 @@ import { recordThroughRegions } from "../workload/record-through-regions.ts"
 import { type Context, type SystemTest } from "../system-test.ts"
 
 const MiB = 1024 ** 2
-const sizeMibMax = 170
+/** The limit excludes Node, whose size changes with its version. */
+const sizeMibMax = 45
 const stepDeadlineMs = 120_000
 const host = "127.0.0.1"
 const regions = ["east", "west", "north"] as const
@@ -114,8 +115,10 @@ function checkContents(context: Context, { rootfs, architecture, compressedBytes
   const paths = readdirSync(rootfs, { recursive: true, encoding: "utf8" })
   const sizeMib = paths.reduce((sum, path) => sum + lstatSync(join(rootfs, path)).size, 0) / MiB
   const compressedMib = compressedBytes.reduce((sum, bytes) => sum + bytes, 0) / MiB
-  context.say(`${architecture}: ${sizeMib.toFixed(0)} MiB, ${compressedMib.toFixed(0)} MiB compressed`)
-  assert(sizeMib <= sizeMibMax, `it has more than ${sizeMibMax} MiB`)
+  const nodeMib = lstatSync(join(rootfs, "usr/local/bin/node")).size / MiB
+  const [size, node, compressed] = [sizeMib, nodeMib, compressedMib].map(Math.round)
+  context.say(`${architecture}: ${size} MiB, of which Node has ${node}, and ${compressed} MiB compressed`)
+  assert(sizeMib - nodeMib <= sizeMibMax, `it has more than ${sizeMibMax} MiB besides Node`)
   assert.deepEqual(paths.filter((path) => /(^|\/)s?bin\//.test(path)).toSorted(), [
     "usr/local/bin/meridian",
     "usr/local/bin/node"
