@@ -260,12 +260,13 @@ const submit = <C extends Command>(parts: RecoveryParts, command: C): Effect.Eff
 const makeRecoveryFlusher = (parts: RecoveryParts): IndexFlusher => {
   const { store, region, pageRuns = logLimits.indexPageRuns } = parts
   const { state } = parts.tail
+  const { residentRunsMax } = logLimits
   return makeIndexFlusher({
     store,
     shard: state.shard,
     state: () => state,
     submit: (command) => Effect.mapError(submit(parts, command), (cause) => unavailable("indefinite", cause)),
-    options: { homeRegion: region, pageRuns, maxMs: Infinity, keepEntries: Infinity }
+    options: { homeRegion: region, pageRuns, residentRunsMax, maxMs: Infinity, keepEntries: Infinity }
   })
 }
 
