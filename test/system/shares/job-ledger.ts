@@ -1,6 +1,10 @@
 /**
  * The safety checks for share groups. They compare the jobs in a topic with the lines that its workers have printed.
  * test/peers/share-workers/share-workers.ts describes both.
+ *
+ * A library that fetches ahead can return an earlier delivery from its buffer after a later one has been confirmed. Such a
+ * line has a lower delivery count, which has not been seen yet. If the broker had in fact delivered the job again, it would
+ * also confirm that acknowledgement, or deliver the job once more, and both are violations.
  */
 
 /** The default of `share.delivery.count.limit`. */
@@ -15,8 +19,11 @@ export interface Job {
 interface History {
   readonly value: string
   readonly deliveryCounts: number[]
-  /** The workers that have the job, and have not reported the outcome of an acknowledgement yet. */
-  readonly holders: Set<string>
+  /** The workers that have the job, and have not reported the outcome of an acknowledgement yet, with their delivery counts. */
+  readonly holders: Map<string, number>
+  /** The workers that have received the job after its confirmation. */
+  readonly lateHolders: Set<string>
+  confirmedCount?: number | undefined
   /** The result of accepting or rejecting the job. A later delivery shows that an unconfirmed attempt has failed. */
   outcome: "confirmed" | "unconfirmed" | undefined
 }
@@ -32,15 +39,25 @@ export class JobLedger {
     const place = `${partition}@${offset}`
     const known = this.#histories.get(place)
     if (event === "delivered") {
-      const history: History = known ?? { value, deliveryCounts: [], holders: new Set(), outcome: undefined }
+      const history: History = known ?? {
+        value,
+        deliveryCounts: [],
+        holders: new Map(),
+        lateHolders: new Set(),
+        outcome: undefined
+      }
       this.#histories.set(place, history)
+      const isEarlier = Number(count) < (history.confirmedCount ?? 0) && !history.deliveryCounts.includes(Number(count))
       history.deliveryCounts.push(Number(count))
-      history.holders.add(worker)
+      history.holders.set(worker, Number(count))
       if (history.value !== value) this.#violations.push(`${place} was delivered with two values`)
       if (Number(count) > DELIVERY_LIMIT) this.#violations.push(`${place} has exceeded the delivery limit`)
-      if (history.outcome === "confirmed") this.#violations.push(`${place} was delivered after its confirmation`)
-      else history.outcome = undefined
+      if (history.outcome !== "confirmed") history.outcome = undefined
+      else if (isEarlier) history.lateHolders.add(worker)
+      else this.#violations.push(`${place} was delivered after its confirmation`)
     } else if (known !== undefined && (event === "confirmed" || event === "unconfirmed")) {
+      if (event === "confirmed") known.confirmedCount ??= known.holders.get(worker)
+      if (event === "confirmed" && known.lateHolders.has(worker)) this.#violations.push(`${place} was confirmed twice`)
       known.holders.delete(worker)
       if (!alwaysFails(known.value) && known.outcome !== "confirmed") known.outcome = event
     }

@@ -18,6 +18,12 @@ describe("the ledger of jobs", () => {
     ["accept", [], ["3@7 was never delivered"]],
     ["accept", [1, "confirmed", 2], ["3@7 was delivered after its confirmation"]],
     ["accept", [1, "confirmed", "unconfirmed", 2], ["3@7 was delivered after its confirmation"]],
+    ["accept", [1, "confirmed", 1], ["3@7 was delivered after its confirmation"]],
+    ["accept", [2, "confirmed", 1, "unconfirmed"], []],
+    ["accept", [2, "confirmed", 1, "confirmed"], ["3@7 was confirmed twice"]],
+    ["accept", [2, "confirmed", 1, "unconfirmed", 1], ["3@7 was delivered after its confirmation"]],
+    ["accept", [2, "confirmed", 1, "unconfirmed", 2], ["3@7 was delivered after its confirmation"]],
+    ["accept", [1, "unconfirmed", 2, "confirmed", 1], ["3@7 was delivered after its confirmation"]],
     ["accept", [1, "unconfirmed", 2], ["3@7 is unfinished after the deliveries 1,2"]],
     ["release", [4, "confirmed"], ["3@7 is unfinished after the deliveries 4"]],
     ["release", [5, "confirmed", 6], ["3@7 has exceeded the delivery limit"]]
