@@ -180,7 +180,9 @@ async function startReplicatedDatabase(context: Context): Promise<PostgresServer
 async function mirrorAndPromote(cluster: Cluster, source: ClientCluster): Promise<void> {
   const include = [MIRRORED, PROMOTED]
   for (const topic of include) await source.createTopic(topic, PARTITIONS)
-  await applyMirror(cluster, source.bootstrapOfAll, { topics: { include }, forward: true, reverse: true })
+  // `writeDay` has set a quota that the source lacks.
+  const accept = ["quota/added.producer_byte_rate"]
+  await applyMirror(cluster, source.bootstrapOfAll, { topics: { include }, forward: true, reverse: true, accept })
   await untilStatus(cluster, "the mirror has no lag", ({ topics, lag }) => topics.length === 2 && lag?.records === 0)
   await askMirror(cluster, "promote", "old")
   await withClient(cluster, async (client) => {
