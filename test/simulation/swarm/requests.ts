@@ -120,6 +120,13 @@ const noteRetry = (record: SentRecord): void => {
   record.isUnordered ||= record.producer === "plain"
 }
 
+/**
+ * A real producer sends nothing to a partition before Metadata has listed it. If the topic were created in the middle of its
+ * first round, a later batch would be the first that the partition accepts, as in Kafka.
+ */
+export const mayPipeline = (batches: ReadonlyArray<Batch>, exists: (topic: string) => boolean): boolean =>
+  batches.every(({ record, producer }) => producer?.baseSequence !== 0 || exists(record.topic))
+
 /** Sends the batches on one connection without waiting for responses, and then retries the failed ones in order. */
 export const writePipelined = Effect.fnUntraced(function* (
   user: SwarmUser,
@@ -129,7 +136,8 @@ export const writePipelined = Effect.fnUntraced(function* (
   const { client, world, random, swarm } = user
   const session = yield* insist(Effect.orElseSucceed(client.session, () => undefined))
   const attempts: Array<Fiber.Fiber<unknown, unknown>> = []
-  for (const batch of batches) {
+  const exists = (topic: string) => swarm.model.state.topicByName(topic) !== undefined
+  for (const batch of mayPipeline(batches, exists) ? batches : []) {
     const [sentAtMs, overlaps] = [world.nowMs, attempts.some((each) => each.pollUnsafe() === undefined)]
     const attempt = Effect.map(
       client.request(session, Produce, PRODUCE_VERSION, produceRequestOf(user, batch)),
