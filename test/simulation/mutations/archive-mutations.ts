@@ -14,7 +14,7 @@ export const ARCHIVE_MUTATIONS: ReadonlyArray<Mutation> = [
     ],
     scenario: "swarm",
     features: ["merging"],
-    caughtBy: ["archived"]
+    caughtBy: ["archived", "healthy"]
   },
   {
     name: "base-without-dropped-layers",
