@@ -54,9 +54,11 @@ describe("the status of a playground", () => {
     assert.match(other.stderr, /does not know the command: it is not a Meridian agent/)
 
     process.kill(pidOf(1)!, "SIGKILL")
-    const status = await until("the loss is seen", async () => {
+    // The killed agent may have been the sequencer, if it started first. Writes are then unavailable until the takeover.
+    const status = await until("the loss is seen, and another region has the sequencer", async () => {
       const seen = await statusAt(http)
-      return seen.problems.some(({ kind, name }) => kind === "region" && name === WEST) && seen
+      const isSequenced = seen.sequencer.region !== null && seen.sequencer.region !== WEST
+      return isSequenced && seen.problems.some(({ kind, name }) => kind === "region" && name === WEST) && seen
     })
     assert.strictEqual(status.state, "degraded")
     assert.isNotNull(status.problems[0]!.since)

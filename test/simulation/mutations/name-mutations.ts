@@ -33,7 +33,7 @@ export const NAME_MUTATIONS: ReadonlyArray<Mutation> = [
     edits: [{ file: "core/log/features/topics/topic-rules.ts", find: "vacateName(context, topic)", replace: "true" }],
     scenario: "swarm",
     features: ["local", "changed-default", "restart"],
-    caughtBy: ["resident"]
+    caughtBy: ["resident", "placed"]
   },
   {
     name: "ordinary-name-unrestricted",
