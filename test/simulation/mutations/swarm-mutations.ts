@@ -10,7 +10,9 @@ export const SWARM_MUTATIONS: ReadonlyArray<Mutation> = [
         file: "core/log/features/producers/feature.ts",
         find: "overlay.configsOf(PRODUCER_IDS_RESOURCE).length === 0",
         replace: "false"
-      }
+      },
+      // The second guard compares the records of producers whose id a source may also have issued.
+      { file: "core/log/state/producer-id-ranges.ts", find: 'return "ambiguous"', replace: 'return "own"' }
     ],
     scenario: "swarm",
     features: ["switched-producer", "forward"],
