@@ -163,8 +163,9 @@ describe("a segment that fails", () => {
         return process.memoryUsage().heapUsed
       })
       const before = yield* fail(500)
-      const after = yield* fail(4_000)
-      assert.isAtMost(after - before, 4_000 * 100)
+      // The engine's warm-up holds up to 400 KB during the first thousands of failures.
+      const after = yield* fail(8_000)
+      assert.isAtMost(after - before, 8_000 * 100)
     }).pipe(Effect.provide(Logger.layer([])))
   )
 
