@@ -60,8 +60,8 @@ const readChanges = Effect.fnUntraced(function* (flags: InitFlags, isNew: boolea
   )
   const buckets = (yield* byRegion("--bucket", "URL", flags.buckets)).map(([region, url]) => ({ region, url }))
   const { cluster, image, removed } = flags
-  const places = { machines: answers?.machines ?? machines, buckets: answers?.buckets ?? buckets }
-  const changes: LayoutChanges = { cluster, image, databaseUrl, removed, ...places }
+  const additions = { machines: answers?.machines ?? machines, buckets: answers?.buckets ?? buckets }
+  const changes: LayoutChanges = { cluster, image, databaseUrl, removed, ...additions }
   const settings = Object.fromEntries(overrides.map(({ name, value }) => [name, value]))
   return { changes, settings, credentials: [...credentials, ...(answers?.credentials ?? [])] }
 })

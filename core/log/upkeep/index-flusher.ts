@@ -88,6 +88,7 @@ export const makeIndexFlusher = (given: IndexFlusherParts) => {
       Effect.scoped(Effect.andThen(Effect.all(starts, { concurrency: "unbounded" }), Effect.never)),
       Effect.sync(() => checkpointer.reset())
     ),
+    isFull: (): boolean => flusher.isFull,
     /** Runs the jobs that are due once, one after the other. */
     runOnce: Effect.forEach(jobs, ({ step }) => step, { discard: true }),
     /** Writes a checkpoint now, even if none is due. Returns whether it could be read back. */

@@ -155,8 +155,8 @@ interface RecoveryParts {
 export const makeLogRecovery = (parts: RecoveryParts) => {
   const flusher = makeRecoveryFlusher(parts)
   const room = Effect.gen(function* () {
-    if (isFull(parts) || parts.tail.state.unpacked.byteLength >= logLimits.packBytes) yield* packAll(parts)
-    yield* parts.isDryRun ? dropRuns(parts) : makeRoom(parts, flusher)
+    if (flusher.isFull() || parts.tail.state.unpacked.byteLength >= logLimits.packBytes) yield* packAll(parts)
+    yield* parts.isDryRun ? dropRuns(parts, flusher) : makeRoom(flusher)
   })
   const decideWithRoom = <C extends Command>(commands: ReadonlyArray<C>, atMs?: number) =>
     Effect.map(room, () => decideEntry(parts, commands, atMs))
@@ -274,18 +274,16 @@ const makeRecoveryFlusher = (parts: RecoveryParts): IndexFlusher => {
  * Flushes while there are too many runs in memory. The flusher also writes checkpoints and trims the log, so an
  * interrupted recovery resumes quickly.
  */
-const makeRoom = Effect.fnUntraced(function* (parts: RecoveryParts, flusher: IndexFlusher) {
-  for (let windows = 0; isFull(parts); windows += 1) {
+const makeRoom = Effect.fnUntraced(function* (flusher: IndexFlusher) {
+  for (let windows = 0; flusher.isFull(); windows += 1) {
     assert(windows < WINDOWS_IN_MEMORY_MAX, "runs must leave memory when their window is flushed")
     yield* Effect.mapError(flusher.runOnce, toFailure)
   }
 })
 
-const isFull = ({ tail }: RecoveryParts): boolean => tail.state.residentRuns >= logLimits.residentRunsMax
-
 /** A dry run cannot write index pages, so it drops all runs when there are too many in memory. */
-const dropRuns = (parts: RecoveryParts): Effect.Effect<unknown, RecoveryFailed> =>
-  isFull(parts) ? submit(parts, { kind: "indexed", throughSeq: parts.tail.state.seq }) : Effect.void
+const dropRuns = (parts: RecoveryParts, flusher: IndexFlusher): Effect.Effect<unknown, RecoveryFailed> =>
+  flusher.isFull() ? submit(parts, { kind: "indexed", throughSeq: parts.tail.state.seq }) : Effect.void
 
 const checkpoint = Effect.fnUntraced(function* (parts: RecoveryParts, flusher: IndexFlusher) {
   const { state } = parts.tail

@@ -97,6 +97,10 @@ export class WindowFlusher {
     return this.parts.state().residentRuns >= this.parts.runsMax() / 2
   }
 
+  get isFull(): boolean {
+    return this.parts.state().residentRuns >= this.parts.runsMax()
+  }
+
   readonly flushIfDue: Effect.Effect<void, MetadataError | CommitLogError> = Effect.flatMap(monotonicMs, (nowMs) => {
     const window = nextWindowOf(this.parts.state())
     return this.isDue(window, nowMs) ? this.flush(window) : Effect.void
@@ -112,7 +116,7 @@ export class WindowFlusher {
     if (state.unpacked.firstSeq <= through) return false
     // If memory is full, flush without waiting for later entries. No entries may come while the sequencer is holding
     // back segment commits.
-    if (residentRuns >= runsMax()) return true
+    if (this.isFull) return true
     // This flush ends the following window, which should not grow beyond half of the memory. Windows would otherwise
     // alternate between tiny and huge, and the flush of a huge one would leave no recent runs in memory.
     if (residentRuns - this.seen.residentRuns >= runsMax() / 2) return true
