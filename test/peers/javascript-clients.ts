@@ -35,17 +35,6 @@ export async function kafkajsProduce(task: ProduceTask): Promise<void> {
   }
 }
 
-/** Commits an offset of partition 0 for a group without members. */
-export async function kafkajsCommit(bootstrap: string, groupId: string, topic: string, offset: number): Promise<void> {
-  const admin = kafkajsAt(bootstrap).admin()
-  await admin.connect()
-  try {
-    await admin.setOffsets({ groupId, topic, partitions: [{ partition: 0, offset: String(offset) }] })
-  } finally {
-    await admin.disconnect()
-  }
-}
-
 export async function platformaticProduce(task: ProduceTask): Promise<void> {
   const producer = new Producer<Buffer, Buffer, Buffer, Buffer>({
     clientId: "system-test",

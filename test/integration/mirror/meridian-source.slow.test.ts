@@ -5,19 +5,10 @@
  */
 import { type Admin, type Producer } from "kafkajs"
 import { assert, it } from "vitest"
-import { OffsetCommit } from "#core/protocol/api/08-offset-commit.ts"
 import { temporaryDirectory } from "../../unit/bin/temporary-directory.ts"
 import { until } from "../../support/until.ts"
-import { KafkaClient } from "../kafka-client.ts"
-import {
-  endsOf,
-  mirrorOf,
-  readUntilLast,
-  type Started,
-  startIn,
-  startWith,
-  writeDocument
-} from "./mirrored-playgrounds.ts"
+import { commitOffset } from "../commit-offset.ts"
+import { endsOf, mirrorOf, readUntilLast, startIn, startWith, writeDocument } from "./mirrored-playgrounds.ts"
 
 const TOPICS = { inline: ["meridian.inline", "true"], pinned: ["meridian.placement", "local:us-west-2"] }
 const NAMES = Object.keys(TOPICS)
@@ -30,19 +21,6 @@ const transact = async (producer: Producer, value: string, outcome: "commit" | "
   const transaction = await producer.transaction()
   await send(transaction, value)
   await transaction[outcome]()
-}
-
-const commitOffset = async ({ port }: Started, committedOffset: number): Promise<void> => {
-  const client = await KafkaClient.connect(port)
-  const topics = [{ name: "pinned", partitions: [{ partitionIndex: 0, committedOffset, committedMetadata: "" }] }]
-  const response = await client.request(OffsetCommit, 8, {
-    groupId: "billing",
-    generationIdOrMemberEpoch: -1,
-    memberId: "",
-    topics
-  })
-  client.close()
-  assert.strictEqual(response.topics[0].partitions[0].errorCode, 0)
 }
 
 const committedOffsetOf = async (admin: Admin): Promise<string> =>
@@ -81,7 +59,7 @@ it("mirrors another Meridian cluster, and is promoted, rolled back and promoted 
   await run("promote", "--allow-active-clients")
   await transact(moved, "aborted here", "abort")
   await transact(moved, "promoted", "commit")
-  await commitOffset(copy, 9)
+  await commitOffset(copy.port, { groupId: "billing", topic: "pinned", offset: 9 })
   await run("rollback")
   const offsets = [await committedOffsetOf(admin), await committedOffsetOf(sourceAdmin)]
   assert.deepEqual(offsets, ["9", "6"], "the source lacks two markers and an aborted record")

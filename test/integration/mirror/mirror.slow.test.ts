@@ -1,18 +1,19 @@
 /**
- * Goal: topics of another cluster are copied as they are, at the same offsets, with their settings and groups; nobody else writes to
- * them until they are promoted, and then producers and groups go on here where they were there.
- * Method: the real commands on two playgrounds, one of which is the source. kafkajs produces there all the time; the copies are held
- * against the source by raw fetches.
+ * Goal: a mirror copies topics unchanged, with their offsets, settings and groups. It refuses other writers until the
+ * promotion, after which producers and groups continue where they were at the source.
+ * Method: the real commands on two playgrounds, one of which is the source. kafkajs keeps producing to the source, and raw
+ * fetches compare the two clusters.
  */
 import { assert, describe, it } from "vitest"
 import { until } from "../../support/until.ts"
+import { commitOffset } from "../commit-offset.ts"
 import { KafkaClient } from "../kafka-client.ts"
 import { apply, endsOf, mirrorOf, startWith, untilCopied, writeDocument } from "./mirrored-playgrounds.ts"
 
 const PARTITIONS = 3
 const RECORDS = 3_000
 
-/** All bytes of a partition, without the epochs of leaders, which are each cluster's own. */
+/** Returns all bytes of a partition, without the leader epochs, which differ between clusters. */
 const bytesOf = async (port, topic, partition) => {
   const client = await KafkaClient.connect(port)
   const chunks: Array<Buffer> = []
@@ -51,7 +52,7 @@ describe("a mirror", () => {
         }))
       })
     for (let number = 0; number < RECORDS; number += 300) await send(number, 300)
-    await admin.setOffsets({ groupId: "shipping", topic: "orders", partitions: [{ partition: 0, offset: "17" }] })
+    await commitOffset(source.port, { groupId: "shipping", topic: "orders", offset: 17 })
 
     const mirror = mirrorOf(copy)
     const document = writeDocument(copy, source, { include: "order" })
@@ -96,7 +97,7 @@ describe("a mirror", () => {
     }
     await until("the group's position is copied", async () => (await offsetOf()) === "17")
 
-    await admin.setOffsets({ groupId: "shipping", topic: "orders", partitions: [{ partition: 0, offset: "42" }] })
+    await commitOffset(source.port, { groupId: "shipping", topic: "orders", offset: 42 })
     const promoted = await mirror("promote", "old", "--allow-active-clients")
     assert.match(promoted.stdout, /orders is writable here, from offsets/, promoted.stderr)
     assert.strictEqual(await offsetOf(), "42", "read once more")

@@ -4,6 +4,7 @@
  */
 import { assert, describe, it } from "vitest"
 import { until } from "../../support/until.ts"
+import { commitOffset } from "../commit-offset.ts"
 import { endsOf, mirrorOf, type Started, startWith, untilCopied, writeDocument } from "./mirrored-playgrounds.ts"
 
 const topic = "orders"
@@ -24,8 +25,7 @@ const connect = async (cluster: Started) => {
       await transaction.send({ topic, messages: [{ value }] })
       return transaction
     },
-    commit: (groupId: string, offset: number) =>
-      admin.setOffsets({ groupId, topic, partitions: [{ partition: 0, offset: String(offset) }] }),
+    commit: (groupId: string, offset: number) => commitOffset(cluster.port, { groupId, topic, offset }),
     untilOffset: (groupId: string, offset: number) =>
       until(`${groupId} is at offset ${offset}`, async () => (await offsetOf(groupId)) === offset),
     /** Returns `offset:value` for each committed record, and `offset:value@source offset` for a carried one. */

@@ -8,7 +8,8 @@ import { promisify } from "node:util"
 import { assert, it } from "@effect/vitest"
 import { onTestFinished } from "vitest"
 import { startAgentProcess } from "../../support/agent-process.ts"
-import { kafkajsCommit, kafkajsProduce, platformaticConsume } from "../../peers/javascript-clients.ts"
+import { commitOffset } from "../commit-offset.ts"
+import { kafkajsProduce, platformaticConsume } from "../../peers/javascript-clients.ts"
 import { type Span, startCollector } from "../../support/trace-collector.ts"
 import { bundle } from "../../unit/bin/meridian-process.ts"
 import { freePort } from "../../support/free-ports.ts"
@@ -77,7 +78,7 @@ it("a produce is one trace, and a collector that hangs harms nothing", async () 
   assert.include(produce.attributes, { "service.name": "orders", region: "a", agent: "one" })
   assert.include(produce.attributes, { "messaging.destination.name": "payments", "messaging.client.id": "system-test" })
   await arrives("Fetch payments", /read segment\(get [abc]/)
-  await kafkajsCommit(task.bootstrap, "billing", task.topic, 1)
+  await commitOffset(task.bootstrap, { groupId: "billing", topic: task.topic, offset: 1 })
   const commit = await arrives("OffsetCommit payments", /./)
   assert.include(commit.attributes, { "messaging.consumer.group.name": "billing" })
   await until("the requests are counted", () =>

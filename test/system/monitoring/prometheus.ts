@@ -12,7 +12,8 @@ import { AlterShareGroupOffsets } from "#core/protocol/api/91-alter-share-group-
 import { KafkaClient } from "../../integration/kafka-client.ts"
 import { dashboardQueries, ruleQueries, rulesFile } from "../../support/dashboards.ts"
 import { run, stop } from "../../peers/child-process.ts"
-import { kafkajsCommit, platformaticConsume, platformaticProduce } from "../../peers/javascript-clients.ts"
+import { commitOffset } from "../../integration/commit-offset.ts"
+import { platformaticConsume, platformaticProduce } from "../../peers/javascript-clients.ts"
 import { installPrometheus, type Prometheus, startPrometheus } from "../../peers/prometheus.ts"
 import { until } from "../../support/until.ts"
 import { alertCaseCount, alertTests } from "./alert-cases.ts"
@@ -45,7 +46,7 @@ export const prometheus: SystemTest = {
     })
     await platformaticProduce({ bootstrap: cluster.bootstrap[0]!, topic, records })
     assert.equal((await platformaticConsume({ bootstrap: cluster.bootstrap[1]!, topic })).length, count)
-    await kafkajsCommit(cluster.bootstrap[2]!, group, topic, committed)
+    await commitOffset(cluster.bootstrap[2]!, { groupId: group, topic, offset: committed })
     await createShareGroup(cluster.bootstrap[0]!)
     await deleteRecords(cluster.bootstrap[0]!)
     const { agents } = cluster

@@ -10,7 +10,7 @@ import { Admin } from "@platformatic/kafka"
 import { topologyText } from "../../../bin/commands/playground/plan.ts"
 import { run, type Running, start } from "../../peers/child-process.ts"
 import { type Page, startChromium } from "../../peers/chromium.ts"
-import { kafkajsCommit } from "../../peers/javascript-clients.ts"
+import { commitOffset } from "../../integration/commit-offset.ts"
 import { startDatabase } from "../database/database-cluster.ts"
 import { type Cluster, createTopic } from "../harness.ts"
 import { type Context, type SystemTest } from "../system-test.ts"
@@ -131,7 +131,7 @@ async function fill(cluster: Cluster): Promise<void> {
   await createTopic(cluster.bootstrap[0]!, "patients", 1, 1, { "meridian.placement": "local:eu-west-1" })
   const flags = ["-P", "-b", cluster.bootstrap[1]!, "-t", topic, "-p", "5"]
   await run("kcat", flags, { input: "a\nb\nc\n", deadlineMs: 30_000 })
-  await kafkajsCommit(cluster.bootstrap[0]!, group, "svc-0", 0)
+  await commitOffset(cluster.bootstrap[0]!, { groupId: group, topic: "svc-0", offset: 0 })
 }
 
 /** The first tab stops of a healthy cluster are the buttons that preview the loss of each region. */

@@ -10,6 +10,7 @@ import { fileURLToPath } from "node:url"
 import { pageKeyOf } from "#core/log/state/generations.ts"
 import { UUID_ZERO } from "#core/model/uuid.ts"
 import { type StorageStatus } from "../../../bin/commands/storage/requests.ts"
+import { commitOffset } from "../../integration/commit-offset.ts"
 import { run } from "../../peers/child-process.ts"
 import { kcatConsume, kcatProduce } from "../../peers/kcat.ts"
 import { sql } from "../../peers/postgres/postgres.ts"
@@ -105,7 +106,7 @@ async function collectGarbage(
     context.say(`${writtenBytes} bytes were written, ${liveBytes} are live, ${largestBucket(cluster.dir)} are stored`)
   }
 
-  await admin.setOffsets({ groupId: "billing", topic: "mistake", partitions: [{ partition: 1, offset: "7" }] })
+  await commitOffset(bootstrap, { groupId: "billing", topic: "mistake", partition: 1, offset: 7 })
   await admin.deleteTopics({ topics: ["mistake"] })
   await configure("short", "retention.ms", "1000")
   await fallen()
