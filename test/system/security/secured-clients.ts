@@ -46,11 +46,8 @@ const sessionMs = 10_000
 const recordsOfSession = 55
 const recordsEnough = 10
 
-/** These libraries do not read the reason for a rejected token. kafkajs even continues as if it had been accepted. */
-const TOKEN_REFUSALS: Partial<Record<Library, RegExp>> = {
-  "franz-go": /unexpected data in oauth response/,
-  kafkajs: /Closed connection|ECONNRESET/
-}
+/** kafkajs does not read the reason for a rejected token, and continues as if it had been accepted. */
+const TOKEN_REFUSALS: Partial<Record<Library, RegExp>> = { kafkajs: /Closed connection|ECONNRESET/ }
 
 type Secrets = Readonly<Partial<Record<Method, string>>>
 
