@@ -9,10 +9,11 @@ import { readFileSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
 import { DeleteRecords } from "#core/protocol/api/21-delete-records.ts"
 import { AlterShareGroupOffsets } from "#core/protocol/api/91-alter-share-group-offsets.ts"
+import { errorCodes } from "#core/protocol/error-codes.ts"
+import { commitOffset } from "../../integration/commit-offset.ts"
 import { KafkaClient } from "../../integration/kafka-client.ts"
 import { dashboardQueries, ruleQueries, rulesFile } from "../../support/dashboards.ts"
 import { run, stop } from "../../peers/child-process.ts"
-import { commitOffset } from "../../integration/commit-offset.ts"
 import { platformaticConsume, platformaticProduce } from "../../peers/javascript-clients.ts"
 import { installPrometheus, type Prometheus, startPrometheus } from "../../peers/prometheus.ts"
 import { until } from "../../support/until.ts"
@@ -48,7 +49,9 @@ export const prometheus: SystemTest = {
     assert.equal((await platformaticConsume({ bootstrap: cluster.bootstrap[1]!, topic })).length, count)
     await commitOffset(cluster.bootstrap[2]!, { groupId: group, topic, offset: committed })
     await createShareGroup(cluster.bootstrap[0]!)
-    await deleteRecords(cluster.bootstrap[0]!)
+    assert.equal(await deleteRecords(cluster.bootstrap[0]!, logStartOffset), errorCodes.NONE)
+    // The panel of errors needs a failed request.
+    assert.equal(await deleteRecords(cluster.bootstrap[0]!, count + 1), errorCodes.OFFSET_OUT_OF_RANGE)
     const { agents } = cluster
     for (const agent of agents) {
       await until(`${agent.name} tells the lag`, stepDeadlineMs, async () => {
@@ -96,12 +99,13 @@ async function createShareGroup(bootstrap: string): Promise<void> {
   assert.equal(errorCode, 0)
 }
 
-async function deleteRecords(bootstrap: string): Promise<void> {
+/** Returns the error code. */
+async function deleteRecords(bootstrap: string, offset: number): Promise<number> {
   const client = await KafkaClient.connect(Number(bootstrap.split(":").at(-1)))
-  const topics = [{ name: topic, partitions: [{ partitionIndex: 0, offset: logStartOffset }] }]
+  const topics = [{ name: topic, partitions: [{ partitionIndex: 0, offset }] }]
   const response = await client.request(DeleteRecords, 0, { topics, timeoutMs: stepDeadlineMs })
   client.close()
-  assert.equal(response.topics[0]!.partitions[0]!.errorCode, 0)
+  return response.topics[0]!.partitions[0]!.errorCode
 }
 
 /** The panels that have no data in a healthy playground without authentication, mirrors or tiering. */
