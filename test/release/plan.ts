@@ -23,6 +23,7 @@ const RELEASE_TESTS = [
   "rebuild: the database is dropped under load, with the sequencer's region",
   "rebuild: the database is dropped under load, with all agents",
   "migration: applications move, return and move again, from three brokers of Kafka 4.3, with faults",
+  "tutorial page: its commands mirror a Kafka, promote it, and kill a region under its clients",
   "package: a tarball and a git URL, installed in empty folders, carry records through three regions",
   "terraform apply: from an empty account to records in three regions, and destroy",
   "init: its systemd output starts three machines, which survive the loss of a region"

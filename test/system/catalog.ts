@@ -245,7 +245,6 @@ export const CI_TESTS: readonly SystemTest[] = [
   segmentInspection,
   mirrorsOfOld[0]!,
   nodeVersions,
-  tutorialPage,
   nodeStart,
   briefOutages,
   ...CI_QUEUES.flatMap(({ tests }) => tests)
