@@ -26,7 +26,7 @@ export const GROUP_MUTATIONS: ReadonlyArray<Mutation> = [
       }
     ],
     scenario: "kills",
-    caughtBy: ["offsets-kept"]
+    caughtBy: ["offsets-kept", "archived"]
   },
   {
     name: "last-commit-first",

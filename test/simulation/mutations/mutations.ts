@@ -440,7 +440,7 @@ export const MUTATIONS: ReadonlyArray<Mutation> = [
       }
     ],
     scenario: "kills",
-    caughtBy: ["fenced"]
+    caughtBy: ["fenced", "order"]
   },
   {
     name: "pages-not-written",

@@ -39,7 +39,7 @@ export const OPERATOR_MUTATIONS: ReadonlyArray<Mutation> = [
       }
     ],
     scenario: "operators",
-    caughtBy: ["evacuated"]
+    caughtBy: ["evacuated", "durable-before-log"]
   },
   {
     name: "evacuated-with-clients",
