@@ -3,6 +3,7 @@
  * which takes seconds, and it succeeds without a commit if its consumer restarts.
  */
 import { strict as assert } from "node:assert"
+import { COORDINATOR_ERRORS } from "#core/client/admin/commit-offsets.ts"
 import { OffsetCommit } from "#core/protocol/api/08-offset-commit.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import { until } from "../support/until.ts"
@@ -14,12 +15,6 @@ export interface Commit {
   readonly partition?: number
   readonly offset: number
 }
-
-const COORDINATOR_ERRORS: ReadonlySet<number> = new Set([
-  errorCodes.NOT_COORDINATOR,
-  errorCodes.COORDINATOR_NOT_AVAILABLE,
-  errorCodes.COORDINATOR_LOAD_IN_PROGRESS
-])
 
 /** `agent` is the port or the address of any agent on this machine. */
 export async function commitOffset(agent: number | string, commit: Commit): Promise<void> {

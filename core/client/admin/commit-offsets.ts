@@ -11,7 +11,7 @@ import { byTopic } from "./list-offsets.ts"
 /** The last version of OffsetCommit that has topic names. */
 const TOPICS_BY_NAME = 9
 
-const COORDINATOR_ERRORS: ReadonlySet<number> = new Set([
+export const COORDINATOR_ERRORS: ReadonlySet<number> = new Set([
   errorCodes.NOT_COORDINATOR,
   errorCodes.COORDINATOR_NOT_AVAILABLE,
   errorCodes.COORDINATOR_LOAD_IN_PROGRESS
