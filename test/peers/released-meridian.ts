@@ -32,6 +32,8 @@ export const FORMAT_4_COMMIT = "1fd4e1a067027a8af008ca0fe52c4842ebdcf072"
 export const FORMAT_5_COMMIT = "fab56b2037f11cfd32b355bf405015c855c162f7"
 /** The release that writes format level 6: version 0.4.0. */
 export const FORMAT_6_COMMIT = "50214176420708df60995427e68545dedd8505d3"
+/** The release that writes format level 7: version 0.5.0. */
+export const FORMAT_7_COMMIT = "0d77e0b64b081c388cf4f7def6b773fff9795840"
 
 const cache = join(repository, "node_modules", ".cache")
 const releases = join(cache, `meridian-releases-${FORMAT_6_COMMIT.slice(0, 7)}`)
@@ -156,6 +158,8 @@ export async function releasedModule<Exports>(source: string, commit = RELEASED_
     platform: "node",
     format: "esm",
     external: ["@node-rs/crc32", "snappy", "lz4-napi"],
+    // CommonJS dependencies require Node's modules.
+    banner: { js: 'const require = process.getBuiltinModule("module").createRequire(import.meta.url)' },
     logLevel: "silent"
   })
   return (await import(pathToFileURL(outfile).href)) as Exports

@@ -60,7 +60,7 @@ settings:
   offsets.retention.minutes: 2147483647
 `
 
-const env = {
+const FAKE_TIME = {
   LD_PRELOAD: LIBFAKETIME,
   FAKETIME: String(Math.round((START_MS - Date.now()) / 1_000)),
   FAKETIME_DONT_FAKE_MONOTONIC: "1"
@@ -68,8 +68,12 @@ const env = {
 
 /** What a later format adds to the data of format 4. */
 export interface Additions {
+  /** Settings that earlier releases do not know, as environment variables. */
+  readonly env?: Readonly<Record<string, string>>
+  /** Fields of the mirror documents that earlier releases do not know. */
+  readonly mirrorFields?: object
   /** Runs during the first run, while the source is up. */
-  readonly writeFirst: (client: KafkaClient, source: GoldenAgent) => Promise<void>
+  readonly writeFirst: (client: KafkaClient, source: GoldenAgent, mirrorFields?: object) => Promise<void>
   /** The first run continues until this list is empty. */
   readonly findMissing: (dir: string, client: KafkaClient) => Promise<ReadonlyArray<string>>
   readonly secondLimits: Readonly<Record<string, number>>
@@ -105,14 +109,15 @@ export async function addAcls(client: KafkaClient, ...lines: ReadonlyArray<strin
 }
 
 /** Mirrors two topics with their ACLs and groups, promotes one, and pauses, so that no reader of the data connects to the source. */
-async function mirror(source: GoldenAgent, client: KafkaClient): Promise<void> {
+async function mirror(source: GoldenAgent, client: KafkaClient, fields?: object): Promise<void> {
   const topics = { include: ["bulk", "idempotent"], rename: { "*": "old.*" } }
   const document = {
     name: MIRROR,
     source: { bootstrap: `127.0.0.1:${source.port}` },
     topics,
     groups: { include: ["empty"] },
-    acls: { include: ["User:carol"] }
+    acls: { include: ["User:carol"] },
+    ...fields
   }
   await mirrorCommand(client, "apply", { document })
   const recordsOf = async (from: KafkaClient, prefix: string): Promise<string> => {
@@ -137,6 +142,7 @@ export async function writeCluster(commit: string, folder: string, additions?: A
   const bundle = await releasedMeridian({}, commit)
   const work = mkdtempSync(join(tmpdir(), "meridian-golden-"))
   const [dir, sourceDir] = [makeCluster(work, "golden"), makeCluster(work, "source")]
+  const env = { ...FAKE_TIME, ...additions?.env }
   const acknowledged: Array<Acknowledged> = []
   const live = ({ client }: GoldenAgent, day: number) =>
     liveDay({ client, day, timestampMs: START_MS + day * 10, acknowledged })
@@ -158,8 +164,8 @@ export async function writeCluster(commit: string, folder: string, additions?: A
     "Allow ann Read Group classic"
   )
   for (const day of [1, 2]) await live(first, day)
-  await mirror(source, first.client)
-  await additions?.writeFirst(first.client, source)
+  await mirror(source, first.client, additions?.mirrorFields)
+  await additions?.writeFirst(first.client, source, additions.mirrorFields)
   await source.stop()
   await configureTopic(first.client, "compacted", { "min.cleanable.dirty.ratio": 0.01, "segment.ms": 1_000 })
   let missing: ReadonlyArray<string> = []

@@ -69,10 +69,10 @@ async function fillAbortPage(client: KafkaClient): Promise<void> {
 }
 
 /** Leaves a paused mirror with one topic whose writes are forwarded, and one that is promoted and fed back. */
-async function mirrorBothWays(client: KafkaClient, source: GoldenAgent): Promise<void> {
+async function mirrorBothWays(client: KafkaClient, source: GoldenAgent, fields?: object): Promise<void> {
   const topics = ["forwarded", "fed-back"]
   for (const topic of topics) await createTopic(source.client, topic)
-  await mirrorCommand(client, "apply", { ...TWO_WAY, document: twoWayDocumentOf(source) })
+  await mirrorCommand(client, "apply", { ...TWO_WAY, document: { ...twoWayDocumentOf(source), ...fields } })
   await until("writes are forwarded", async () => (await mirrorCommand(client, "plan", TWO_WAY)).stages.forwarded === 2)
   for (const topic of topics) {
     await produce(client, topic, batchOf("forwarded"))
@@ -93,8 +93,8 @@ async function mirrorBothWays(client: KafkaClient, source: GoldenAgent): Promise
 
 let first: Transaction
 export const ADDITIONS: Additions = {
-  writeFirst: async (client, source) => {
-    await mirrorBothWays(client, source)
+  writeFirst: async (client, source, mirrorFields) => {
+    await mirrorBothWays(client, source, mirrorFields)
     for (const [name, configs] of Object.entries(TOPICS)) await createTopic(client, name, configs)
     await fillAbortPage(client)
     first = await writeRun(client, "first")

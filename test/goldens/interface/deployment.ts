@@ -5,7 +5,7 @@ import { parse } from "yaml"
 import { type Offered } from "./offered.ts"
 
 /** The modules that users call. `agents` and `network` are parts of `meridian`. */
-const MODULES = ["meridian", "cockroachdb", "bucket-aws", "bucket-azure", "bucket-gcp"]
+const MODULES = ["meridian", "meridian-postgres", "cockroachdb", "bucket-aws", "bucket-azure", "bucket-gcp"]
 
 export const deploymentInputs = (root: string): Offered => {
   const read = (path: string): string => readFileSync(join(root, "terraform", path), "utf8")

@@ -4,12 +4,12 @@ import { readFileSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
 import { fileURLToPath } from "node:url"
 import { run } from "../../peers/child-process.ts"
-import { FORMAT_6_COMMIT, releasedMeridian, releasedModule, releasedSources } from "../../peers/released-meridian.ts"
+import { FORMAT_7_COMMIT, releasedMeridian, releasedModule, releasedSources } from "../../peers/released-meridian.ts"
 import { deploymentInputs } from "./deployment.ts"
 import { type documentProblems } from "./documents.ts"
 import { commandsIn, type Offered } from "./offered.ts"
 
-const commit = FORMAT_6_COMMIT
+const commit = FORMAT_7_COMMIT
 const here = fileURLToPath(new URL(".", import.meta.url))
 const folder = join(here, commit.slice(0, 7))
 const read = (name: string): string => readFileSync(join(here, name), "utf8")

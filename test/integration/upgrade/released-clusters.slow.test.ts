@@ -1,4 +1,4 @@
-// Goal: the clusters that the releases of formats 4 to 6 wrote open unchanged, and their clients continue.
+// Goal: the clusters that the releases of formats 4 to 7 wrote open unchanged, and their clients continue.
 // Method: one agent of the current program runs on a copy of the data in test/goldens. Everything that clients can read is compared with
 // what the released program returned.
 import { mkdirSync, readFileSync } from "node:fs"
@@ -12,11 +12,13 @@ import { Metadata } from "#core/protocol/api/03-metadata.ts"
 import { errorCodes, errorName } from "#core/protocol/error-codes.ts"
 import { buildBatch } from "#core/records/build-batch.ts"
 import { unpack } from "../../goldens/format-1/archive.ts"
+import { createTopic } from "../../goldens/format-1/history.ts"
 import { type Expected, type GoldenAgent, mirrorCommand, readState, startAgent } from "../../goldens/format-4/agent.ts"
 import { missingFeatures, USERS } from "../../goldens/format-4/features.ts"
 import { findMissingAdditions } from "../../goldens/format-5/features.ts"
 import * as Format5 from "../../goldens/format-5/state.ts"
 import * as Format6 from "../../goldens/format-6/state.ts"
+import * as Format7 from "../../goldens/format-7/state.ts"
 import { presentMeridian } from "../../peers/released-meridian.ts"
 import { type TestUser } from "../../samples/scram-users.ts"
 import { metadata } from "../../system/database/metadata-command.ts"
@@ -116,7 +118,7 @@ it("data of 1fd4e1a opens unchanged, and its clients continue", async () => {
 const withoutTransactionTimeouts = (): Promise<string> =>
   presentMeridian({ transactionTimeoutCheckMs: 3_600_000, indexFlushKeepMs: 500 }, onTestFinished)
 
-/** Checks what formats 5 and 6 have. `checkMore` runs before the transactions continue. */
+/** Checks what formats 5 to 7 have. `checkMore` runs before the transactions continue. */
 const continueFormat5 = async (level: number, checkMore?: (agent: GoldenAgent) => Promise<void>): Promise<void> => {
   const folder = `format-${level}`
   const dir = await unpacked(`${folder}/sqlite.tar.zst`)
@@ -145,23 +147,45 @@ it("data of fab56b2 opens unchanged, and its transactions, moves and two-way mir
   await continueFormat5(5)
 })
 
+const continueShareGroups = async (client: KafkaClient, { shares }: Format6.Expected): Promise<void> => {
+  assert.deepStrictEqual(await Format6.readShareOffsets(client), shares)
+  for (const run of Format5.RUNS) {
+    assert.deepStrictEqual(await Format6.acquireJobs(client, run, "successor"), Format6.UNFINISHED_JOBS, run)
+  }
+}
+
 it("data of 5021417 opens unchanged, and its share groups continue too", async () => {
-  const { shares } = readExpected("format-6") as Format6.Expected
-  await continueFormat5(6, async ({ client }) => {
-    assert.deepStrictEqual(await Format6.readShareOffsets(client), shares)
+  await continueFormat5(6, ({ client }) => continueShareGroups(client, readExpected("format-6") as Format6.Expected))
+})
+
+it("data of 0d77e0b opens unchanged, and keeps its users' two passwords and the restrictions of its deleted topics", async () => {
+  const expected = readExpected("format-7") as Format7.Expected
+  await continueFormat5(7, async ({ client, saslPort }) => {
+    await continueShareGroups(client, expected)
+    assert.deepStrictEqual(await Format7.readRestrictedNames(client), expected.restrictedNames)
     for (const run of Format5.RUNS) {
-      assert.deepStrictEqual(await Format6.acquireJobs(client, run, "successor"), Format6.UNFINISHED_JOBS, run)
+      for (const user of Format7.credentialsOf(run)) assert.deepStrictEqual(await topicsVisibleTo(saslPort, user), [])
+      const name = Format7.restrictedNameOf(run)
+      await createTopic(client, name)
+      assert.include((await readState(client)).contents.topics[name]!.configs, Format7.RESTRICTIONS)
     }
   })
 })
 
-it("the archive of 5021417 rebuilds its database", async () => {
-  const dir = await unpacked("format-6/sqlite.tar.zst")
-  const expected = readExpected("format-6") as Format6.Expected
+it.for([
+  ["5021417", "format-6"],
+  ["0d77e0b", "format-7"]
+] as const)("the archive of %s rebuilds its database", async ([, folder]) => {
+  const dir = await unpacked(`${folder}/sqlite.tar.zst`)
+  const expected = readExpected(folder) as Format6.Expected & Partial<Format7.Expected>
   deleteSqlite(dir)
   await metadata(["rebuild", "--config", join(dir, "topology.yaml"), "--accept"])
   const { client } = await start(await withoutTransactionTimeouts(), dir)
   assert.deepStrictEqual(await readState(client), expected.state)
   assert.deepStrictEqual(await Format5.readAddedState(client), expected.added)
   assert.deepStrictEqual(await Format6.readShareOffsets(client), expected.shares)
+  assert.deepStrictEqual(
+    await Format7.readRestrictedNames(client),
+    expected.restrictedNames ?? { names: [], matched: 0 }
+  )
 })

@@ -29,7 +29,7 @@ beforeAll(async () => {
   present = { ...present, settings: [...present.settings!, RETIRED_SETTING] }
 })
 
-describe.each(["61978b4", "1fd4e1a", "fab56b2", "5021417"])("the release %s", (commit) => {
+describe.each(["61978b4", "1fd4e1a", "fab56b2", "5021417", "0d77e0b"])("the release %s", (commit) => {
   const folder = fileURLToPath(new URL(`../../goldens/interface/${commit}`, import.meta.url))
 
   it("offered nothing that is gone", () => {
