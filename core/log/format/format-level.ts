@@ -12,7 +12,7 @@
  */
 
 /** The highest level that this version can read. */
-export const FORMAT_LEVEL = 7
+export const FORMAT_LEVEL = 8
 
 /** The level of the previous release. Agents run at no lower level, and migrate such a log first (core/log/migrate). */
 export const FORMAT_LEVEL_MIN = 6

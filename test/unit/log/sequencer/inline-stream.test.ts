@@ -81,6 +81,6 @@ it.effect.each([FORMAT_LEVEL_MIN, FORMAT_LEVEL])(
       yield* inTime(log.submit(inlineCommitOf(2, [{ value: "v" }], { createdAtMs: log.nowMs() })))
       assert.equal(log.state.formatLevel, level)
       assert.isAbove(log.state.unpacked.lastRecordsSeq, 0)
-      assert.deepEqual(shortLived, level === FORMAT_LEVEL ? [log.state.unpacked.lastRecordsSeq] : [])
+      assert.deepEqual(shortLived, level >= 7 ? [log.state.unpacked.lastRecordsSeq] : [])
     })
 )
