@@ -43,7 +43,9 @@ const topologyFor = ({ layout, topologyText, topology }: Deployment, namespace: 
 
 const valuesText = (deployment: Deployment, machine: Machine, namespace: string): string => {
   const values = parseDocument(readFileSync(new URL("helm/values.yaml", TERRAFORM), "utf8"), FORMAT)
-  values.setIn(["service", "annotations", "external-dns.alpha.kubernetes.io/hostname"], machine.address)
+  // ExternalDNS reads the first prefix from version 0.22 on, and the second one before that.
+  for (const prefix of ["external-dns.kubernetes.io", "external-dns.alpha.kubernetes.io"])
+    values.setIn(["service", "annotations", `${prefix}/hostname`], machine.address)
   const fields = {
     region: machine.region,
     image: imageOf(deployment.layout),

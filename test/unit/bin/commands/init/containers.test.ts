@@ -54,6 +54,15 @@ it.each([
   assert.strictEqual(parse(read("compose/machines/10.1.0.5/compose.yaml")).services.agent.image, expected)
 })
 
+it("each Service of the chart has its DNS name for both old and current versions of ExternalDNS", async () => {
+  const { init, read } = newDeployment()
+  await init(HELM)
+  assert.include(parse(read("helm/regions/east.yaml")).service.annotations, {
+    "external-dns.kubernetes.io/hostname": "10.1.0.5",
+    "external-dns.alpha.kubernetes.io/hostname": "10.1.0.5"
+  })
+})
+
 it("a changed setting recreates neither an agent nor a database node", async () => {
   const { init, read } = newDeployment()
   const readServices = () => parse(read("compose/machines/10.1.0.5/compose.yaml")).services
