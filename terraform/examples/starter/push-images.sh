@@ -20,6 +20,16 @@ home_region=us-east-1
 regions=$(sed -n 's/^ *\([a-z0-9-]*\) *= { number = .*/\1/p' main.tf)
 account=$(aws sts get-caller-identity --query Account --output text)
 
+# Agents reach the other regions' buckets over IPv6. The setting applies to all of the account's tasks, so the script does not change it.
+for region in $regions; do
+  ipv6=$(aws ecs list-account-settings --region "$region" --name dualStackIPv6 --effective-settings --query 'settings[0].value' --output text)
+  if [ "$ipv6" = disabled ]; then
+    echo "ECS gives tasks no IPv6 address in $region, so agents could not reach the other regions' buckets. To change that, run:" >&2
+    echo "aws ecs put-account-setting-default --region $region --name dualStackIPv6 --value enabled" >&2
+    exit 1
+  fi
+done
+
 # AWS creates these roles on their first use, but that use often fails because the role is not ready yet.
 for service in ecs autoscaling elasticloadbalancing; do
   role=$(aws iam list-roles --path-prefix "/aws-service-role/$service.amazonaws.com/" --query 'Roles[].RoleName' --output text)

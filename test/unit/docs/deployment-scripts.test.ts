@@ -45,6 +45,14 @@ it("push-images.sh creates and pushes only what the account lacks", () => {
   ])
 })
 
+it("push-images.sh changes nothing if ECS gives tasks no IPv6 address in a region", () => {
+  const responses = "*us-west-2*dualStackIPv6*) echo disabled ;; *dualStackIPv6*) echo enabled ;;"
+  const { status, findCalls, output } = runScript("examples/starter/push-images.sh", [], responses)
+  assert.equal(status, 1)
+  assert.include(output, "put-account-setting-default --region us-west-2 --name dualStackIPv6 --value enabled")
+  assert.deepEqual(findCalls(/(create-|put-|--push)/g), [])
+})
+
 it.each([
   [["--help"], 0, /^usage/],
   [["latest"], 0, /^usage/],
