@@ -176,15 +176,15 @@ export interface Exports {
 /**
  * Exports the signals for which the environment names a collector. The code of the others is not even loaded.
  *
- * An invalid `OTEL_…` variable disables its signal but does not stop the agent, because platforms set the same variables
- * for all programs.
+ * An invalid `OTEL_…` variable does not stop the agent, because platforms set the same variables for all programs.
  */
 export const openExports = Effect.fnUntraced(function* (
   identity: AgentIdentity,
   environment: NodeJS.ProcessEnv = process.env
 ): Effect.fn.Return<Exports, never, Scope.Scope> {
-  const { traces, metrics, ignored } = otlpSettingsOf(environment)
+  const { traces, metrics, ignored, warnings } = otlpSettingsOf(environment)
   if (ignored.length > 0) yield* logEvent("telemetry.variables_ignored", { variables: ignored })
+  for (const why of warnings) yield* logEvent("telemetry.value_ignored", { why })
   if (typeof traces === "string") yield* logEvent("tracing.misconfigured", { why: traces })
   if (typeof metrics === "string") yield* logEvent("metrics.misconfigured", { why: metrics })
   if (typeof traces !== "object" && typeof metrics !== "object") return { tracing: noTracing }

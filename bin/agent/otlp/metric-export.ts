@@ -1,7 +1,12 @@
 /** Sends the metrics that /metrics serves to a collector at intervals, with OpenTelemetry's SDK. */
 import { OTLPMetricExporter as JsonExporter } from "@opentelemetry/exporter-metrics-otlp-http"
 import { OTLPMetricExporter as ProtobufExporter } from "@opentelemetry/exporter-metrics-otlp-proto"
-import { type MetricProducer, type MetricReader, PeriodicExportingMetricReader } from "@opentelemetry/sdk-metrics"
+import {
+  AggregationTemporality,
+  type MetricProducer,
+  type MetricReader,
+  PeriodicExportingMetricReader
+} from "@opentelemetry/sdk-metrics"
 import { type ExportWatch } from "./export-watch.ts"
 import { type MetricSettings } from "./settings.ts"
 
@@ -9,7 +14,9 @@ import { type MetricSettings } from "./settings.ts"
 const EXPORTS_IN_FLIGHT_MAX = 2
 
 export const makeReader = (settings: MetricSettings, producer: MetricProducer, watch: ExportWatch): MetricReader => {
-  const options = { ...settings.exporter, concurrencyLimit: EXPORTS_IN_FLIGHT_MAX }
+  // Without a preference, the exporter would read it from the environment.
+  const temporalityPreference = AggregationTemporality.CUMULATIVE
+  const options = { ...settings.exporter, temporalityPreference, concurrencyLimit: EXPORTS_IN_FLIGHT_MAX }
   const exporter = settings.protocol === "http/json" ? new JsonExporter(options) : new ProtobufExporter(options)
   watch.logFailures(exporter, "metrics.export_failed", "metrics.export_recovered")
   const reader = new PeriodicExportingMetricReader({ exporter, metricProducers: [producer], ...settings.reader })

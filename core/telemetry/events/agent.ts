@@ -89,6 +89,7 @@ export const AGENT_EVENTS = {
   "metrics.export_failed": warning("could not export metrics to the collector"),
   "metrics.export_recovered": info("the collector accepts metrics again"),
   "telemetry.variables_ignored": warning("the agent does not support these OpenTelemetry variables, and ignores them"),
+  "telemetry.value_ignored": warning("an OpenTelemetry variable has a value that the agent cannot use"),
   "telemetry.sdk_warning": warning("the OpenTelemetry SDK reports a problem, such as dropped spans"),
   "process.failed": error("meridian failed"),
   "process.exit_blocked": error("the process is exiting although some system calls are still blocked"),

@@ -40,6 +40,7 @@ describe("the variables of traces", () => {
     { OTEL_EXPORTER_OTLP_ENDPOINT: "" },
     { OTEL_SDK_DISABLED: "TRUE" },
     { OTEL_TRACES_EXPORTER: "none" },
+    { OTEL_TRACES_EXPORTER: "zipkin,none" },
     { OTEL_TRACES_SAMPLER: "always_off" }
   ])("%o switches them off", (variables) => {
     assert.isUndefined(traceSettingsOf({ ...ENDPOINT, ...variables }))
@@ -50,18 +51,45 @@ describe("the variables of traces", () => {
     ["OTEL_EXPORTER_OTLP_ENDPOINT", "http://me:hunter2@localhost", /remove the credentials/],
     ["OTEL_EXPORTER_OTLP_PROTOCOL", "grpc", /write http\/protobuf or http\/json/],
     ["OTEL_EXPORTER_OTLP_HEADERS", "Authorization: hunter2", /write NAME=VALUE/],
-    ["OTEL_EXPORTER_OTLP_HEADERS", "key=hunter2%0A", /write NAME=VALUE/],
-    ["OTEL_EXPORTER_OTLP_TIMEOUT", "10s", /write milliseconds/],
-    ["OTEL_TRACES_EXPORTER", "zipkin", /write otlp or none, not zipkin/],
-    ["OTEL_SDK_DISABLED", "yes", /write false or true/],
-    ["OTEL_BSP_MAX_QUEUE_SIZE", "0", /write a number of spans from 1/],
-    ["OTEL_TRACES_SAMPLER", "xray", /write traceidratio or/],
-    ["OTEL_TRACES_SAMPLER_ARG", "5%", /from 0 to 1/]
+    ["OTEL_EXPORTER_OTLP_HEADERS", "key=hunter2%0A", /write NAME=VALUE/]
   ])("%s=%s is named with its fix, and without secrets", (name, value, fix) => {
     const why = traceSettingsOf({ ...ENDPOINT, [name]: value }) as string
     assert.match(why, new RegExp(`^${name}: `))
     assert.match(why, fix)
     assert.notInclude(why, "hunter2")
+  })
+})
+
+describe("an unusual value", () => {
+  it.each([
+    ["OTEL_SDK_DISABLED", "0", "0 is ignored: write false or true"],
+    ["OTEL_TRACES_SAMPLER", "xray", "xray is ignored: write traceidratio or always_on or always_off"],
+    ["OTEL_TRACES_SAMPLER_ARG", "5%", "the value is ignored: write a fraction from 0 to 1, such as 0.05"],
+    ["OTEL_TRACES_EXPORTER", "zipkin", "zipkin is ignored: write otlp or none"],
+    ["OTEL_METRICS_EXPORTER", "console", "console is ignored: write otlp or prometheus or none"],
+    ["OTEL_EXPORTER_OTLP_COMPRESSION", "zstd", "zstd is ignored: write none or gzip"],
+    ["OTEL_EXPORTER_OTLP_TIMEOUT", "10s", "10s is ignored: write milliseconds from 0 to 60000"],
+    ["OTEL_BSP_EXPORT_TIMEOUT", "-1", "-1 is ignored: write milliseconds from 0 to 60000"],
+    ["OTEL_BSP_MAX_QUEUE_SIZE", "0", "0 is ignored: write a number of spans from 1 to 1000000"],
+    ["OTEL_METRIC_EXPORT_INTERVAL", "1m", "1m is ignored: write milliseconds from 1 to 86400000"],
+    ["OTEL_EXPORTER_OTLP_METRICS_TEMPORALITY_PREFERENCE", "delta", "delta is ignored: write cumulative"]
+  ])("%s=%s causes one warning, and counts as not set", (name, value, warning) => {
+    const expected = { ...otlpSettingsOf(ENDPOINT), warnings: [`${name}: ${warning}`] }
+    assert.deepStrictEqual(otlpSettingsOf({ ...ENDPOINT, [name]: value }), expected)
+  })
+
+  it.each([
+    ["0", 0],
+    ["120000", 1]
+  ])("a timeout of %s is the longest one", (value, warnings) => {
+    const environment = { ...ENDPOINT, OTEL_EXPORTER_OTLP_TIMEOUT: value }
+    assert.include(traceSettingsOf(environment) as object, { timeoutMillis: 60_000 })
+    assert.lengthOf(otlpSettingsOf(environment).warnings, warnings)
+  })
+
+  it("is logged, and the spans arrive", async () => {
+    const log = await tracing(await startCollector(), { OTEL_SDK_DISABLED: "0" }, oneSpan)
+    assert.match(log.join(), /OTEL_SDK_DISABLED.*telemetry\.value_ignored/)
   })
 })
 
@@ -79,13 +107,9 @@ describe("the variables of metrics", () => {
     assert.strictEqual(typeof metrics === "object" ? metrics.exporter.url : metrics, url)
   })
 
-  it.each([
-    ["OTEL_METRICS_EXPORTER", "console", "write otlp or prometheus or none, not console"],
-    ["OTEL_METRIC_EXPORT_INTERVAL", "1m", "write milliseconds from 1 to 86400000, not 1m"],
-    ["OTEL_EXPORTER_OTLP_METRICS_TEMPORALITY_PREFERENCE", "delta", "write cumulative, not delta"]
-  ])("%s=%s is named with its fix, and leaves the traces on", (name, value, fix) => {
-    const { metrics, traces } = otlpSettingsOf({ ...ENDPOINT, [name]: value })
-    assert.strictEqual(metrics, `${name}: ${fix}`)
+  it("a wrong protocol is named with its fix, and leaves the traces on", () => {
+    const { metrics, traces } = otlpSettingsOf({ ...ENDPOINT, OTEL_EXPORTER_OTLP_METRICS_PROTOCOL: "grpc" })
+    assert.strictEqual(metrics, "OTEL_EXPORTER_OTLP_METRICS_PROTOCOL: write http/protobuf or http/json, not grpc")
     assert.isObject(traces)
   })
 
