@@ -6,12 +6,12 @@
 import { randomUUID } from "node:crypto"
 import { assert, describe, it } from "@effect/vitest"
 import {
-  ContainerClient,
   ContainerSASPermissions,
   generateBlobSASQueryParameters,
   SASProtocol,
   StorageSharedKeyCredential
 } from "@azure/storage-blob"
+import { containerClient } from "../peers/object-stores/azurite.ts"
 import { Effect } from "effect"
 import * as azure from "#backends/object/azure/store.ts"
 import { PLAIN_ACCESS } from "#backends/object/store-access.ts"
@@ -26,7 +26,7 @@ const key = process.env["MERIDIAN_TEST_AZURE_KEY"] ?? ""
 
 const container = Effect.suspend(() => {
   if (endpoint === undefined) throw new Error("MERIDIAN_TEST_AZURE_URL names no server: run the system test")
-  const client = new ContainerClient(`${endpoint}/${CONTAINER}`, new StorageSharedKeyCredential(account, key))
+  const client = containerClient(`${endpoint}/${CONTAINER}`, account, key)
   return Effect.as(
     Effect.promise(() => client.createIfNotExists()),
     endpoint
@@ -88,7 +88,7 @@ describe("azure on Azurite", () => {
     Effect.gen(function* () {
       const url = yield* container
       const credential = new StorageSharedKeyCredential(account, key)
-      const client = new ContainerClient(`${url}/${CONTAINER}`, credential)
+      const client = containerClient(`${url}/${CONTAINER}`, account, key)
       const expiresOn = new Date(Date.now() + 3_600_000)
       const accessPolicy = { startsOn: new Date(Date.now() - 60_000), expiresOn, permissions: "rcwdl" }
       yield* Effect.promise(() => client.setAccessPolicy(undefined, [{ id: "agents", accessPolicy }]))

@@ -157,5 +157,5 @@ const FIX_BY_CODE: Readonly<Record<string, string>> = {
   BlobImmutableDueToPolicy: "the container's immutability policy forbids deleting: shorten it",
   BlobArchived: "a lifecycle rule archived the object: remove the rule and rehydrate the object",
   InvalidHeaderValue:
-    "the store does not support this API version; an emulator can skip the check (azurite --skipApiVersionCheck)"
+    "the store may not support the API version that agents use: upgrade it, or run an emulator without the check (azurite --skipApiVersionCheck)"
 }

@@ -17,7 +17,7 @@ import { type ObjectStore, type ObjectStoreError } from "#core/ports/object-stor
 import { type AzureLocation } from "#core/ports/store-location.ts"
 import { type AzureAccess, type AzureEnvironment, azureAccess } from "./credentials.ts"
 import { type AzureErrorResponse, classifyAzureError } from "./error.ts"
-import { checksumPolicy, describeTransfer, makeTransport, tokenPolicy, unreadBody } from "./transport.ts"
+import { checksumPolicy, versionPolicy, describeTransfer, makeTransport, tokenPolicy, unreadBody } from "./transport.ts"
 import { bytesOf } from "#core/model/memory/copy-bytes.ts"
 import { resolveRange } from "#backends/object/bytes.ts"
 import type { BucketCall } from "#backends/object/http/call.ts"
@@ -75,7 +75,7 @@ const openContainer = async (options: AzureStoreOptions, access: AzureAccess): P
     credential.kind === "key" ? new StorageSharedKeyCredential(account, credential.key) : new AnonymousCredential(),
     { retryOptions: { maxTries: 1 }, httpClient: makeTransport(connections), keepAliveOptions: { enable: true } }
   )
-  pipeline.factories.push(checksumPolicy)
+  pipeline.factories.push(versionPolicy, checksumPolicy)
   if (token !== undefined) pipeline.factories.push(tokenPolicy(token))
   const url = `${serviceUrl.origin}${serviceUrl.pathname === "/" ? "" : serviceUrl.pathname}/${container}`
   const client = new ContainerClient(credential.kind === "sas" ? `${url}?${credential.token}` : url, pipeline)

@@ -52,6 +52,21 @@ export const checksumPolicy: RequestPolicyFactory = {
   })
 }
 
+/**
+ * The oldest version of Azure's API that has `startFrom` in lists. The SDK would send its newest, which Azure enables
+ * region by region, and rejects until then.
+ */
+const API_VERSION = "2026-02-06"
+
+export const versionPolicy: RequestPolicyFactory = {
+  create: (next) => ({
+    sendRequest: (request) => {
+      request.headers.set("x-ms-version", API_VERSION)
+      return next.sendRequest(request)
+    }
+  })
+}
+
 /** Adds an identity's token to each request. */
 export const tokenPolicy = (token: { readonly text: () => Promise<string> }): RequestPolicyFactory => ({
   create: (next) => ({

@@ -60,7 +60,8 @@ export const startAzureFake = async (options: AzureFakeOptions): Promise<AzureFa
       const [, account, container] = request.path.split("/")
       if (account !== options.account) return refused(400, "InvalidUri")
       if (!fake.isContainerThere || container !== options.container) return refused(404, "ContainerNotFound")
-      if (request.headers["x-ms-version"] === undefined) return refused(400, "MissingRequiredHeader")
+      // Azure may lack a newer version in some regions, and an older one has no `startFrom`.
+      if (request.headers["x-ms-version"] !== "2026-02-06") return refused(400, "InvalidHeaderValue")
       return answerOf({ request, operation, name: key, objects, options })
     }
   }

@@ -4,6 +4,8 @@
  */
 import { existsSync } from "node:fs"
 import { join } from "node:path"
+import { ContainerClient, newPipeline, StorageSharedKeyCredential } from "@azure/storage-blob"
+import { versionPolicy } from "#backends/object/azure/transport.ts"
 import { cached, peerCache } from "../apache-kafka/installation.ts"
 import { isInstalled, run, type Running, start, stop } from "../child-process.ts"
 import { freePort } from "../../support/free-ports.ts"
@@ -35,8 +37,7 @@ export async function startAzurite(options: { readonly folder: string }): Promis
   const installed = await cached(FOLDER, install)
   const port = await freePort()
   const args = [join(installed, "node_modules/azurite/dist/src/blob/main.js"), "--silent", "--inMemoryPersistence"]
-  // Skip the API version check, because the SDK's requests have a newer version than Azurite supports.
-  args.push("--disableTelemetry", "--skipApiVersionCheck", "--blobHost", "127.0.0.1", "--blobPort", String(port))
+  args.push("--disableTelemetry", "--blobHost", "127.0.0.1", "--blobPort", String(port))
   const running = start(process.execPath, args, { logFile: join(options.folder, "azurite.log"), cwd: options.folder })
   const endpoint = `http://127.0.0.1:${port}/${AZURITE_ACCOUNT}`
   try {
@@ -49,6 +50,13 @@ export async function startAzurite(options: { readonly folder: string }): Promis
     throw error
   }
   return { endpoint, running, stop: () => stop(running) }
+}
+
+/** Azurite checks the API version, and rejects the SDK's newest. */
+export function containerClient(url: string, account = AZURITE_ACCOUNT, key = AZURITE_KEY): ContainerClient {
+  const pipeline = newPipeline(new StorageSharedKeyCredential(account, key))
+  pipeline.factories.push(versionPolicy)
+  return new ContainerClient(url, pipeline)
 }
 
 async function install(folder: string): Promise<void> {

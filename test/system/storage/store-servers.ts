@@ -6,8 +6,7 @@
  */
 import { mkdirSync } from "node:fs"
 import { join } from "node:path"
-import { BlobServiceClient, StorageSharedKeyCredential } from "@azure/storage-blob"
-import { AZURITE_ACCOUNT, AZURITE_KEY, startAzurite } from "../../peers/object-stores/azurite.ts"
+import { AZURITE_ACCOUNT, AZURITE_KEY, containerClient, startAzurite } from "../../peers/object-stores/azurite.ts"
 import { startFakeGcsServer } from "../../peers/object-stores/fake-gcs-server.ts"
 import { ACCESS_KEY_ID, SECRET_ACCESS_KEY } from "../../peers/object-stores/s3-fake.ts"
 import { startS3FakeServer } from "../../peers/object-stores/s3-fake-server.ts"
@@ -73,8 +72,7 @@ export async function startAzure(context: Context, name: string): Promise<Pick<S
   mkdirSync(folder)
   const { endpoint, stop } = await startAzurite({ folder })
   context.onEnd(stop)
-  const client = new BlobServiceClient(endpoint, new StorageSharedKeyCredential(AZURITE_ACCOUNT, AZURITE_KEY))
-  await client.createContainer(bucket)
+  await containerClient(`${endpoint}/${bucket}`).create()
   return {
     url: `az://${AZURITE_ACCOUNT}/${bucket}/${prefix}?endpoint=${endpoint}`,
     env: { [`AZURE_STORAGE_KEY_${AZURITE_ACCOUNT.toUpperCase()}`]: AZURITE_KEY }
