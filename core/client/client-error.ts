@@ -9,7 +9,7 @@ export class ClientError extends Schema.TaggedError<ClientError>()("ClientError"
     "Closed",
     /** No response arrived in time. See `ConnectOptions.onTimeout`. */
     "TimedOut",
-    /** Too many requests are queued on this connection. */
+    /** Too many requests are queued on this connection, or the server limits the rate of new connections. */
     "Overloaded",
     /** The server violated the protocol, so the connection is closed. */
     "Malformed",

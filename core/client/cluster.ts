@@ -18,7 +18,6 @@ import { limits } from "#core/model/limits.ts"
 import { type Uuid } from "#core/model/uuid.ts"
 import { type Connector } from "#core/ports/connector.ts"
 import { Metadata } from "#core/protocol/api/03-metadata.ts"
-import { ApiVersions } from "#core/protocol/api/18-api-versions.ts"
 import { type ElementFilters } from "#core/protocol/decoder-compiler.ts"
 import { errorCodes, errorName } from "#core/protocol/error-codes.ts"
 import { type Api, type RequestInput, type ResponseOf } from "#core/protocol/schema.ts"
@@ -27,7 +26,7 @@ import { monotonicMsOf } from "#core/runtime/monotonic.ts"
 import { causeText } from "#core/model/text/cause-text.ts"
 import { type Address, AddressBook, addressText } from "./address-book.ts"
 import { ClientError, notSent } from "./client-error.ts"
-import { type Connection } from "./connection.ts"
+import { API_VERSIONS_REQUEST, type Connection } from "./connection.ts"
 import { type ConnectionTo, makePool } from "./connection-pool.ts"
 import { clientLimits } from "./limits.ts"
 import { type ClientSecurity } from "./security.ts"
@@ -273,9 +272,11 @@ const isSilence = ({ reason }: ClientError): boolean => reason === "TimedOut" ||
 
 /** Probes a broker repeatedly until a probe times out or cannot connect, and returns that probe's error. */
 const untilSilent = Effect.fnUntraced(function* (connectionTo: ConnectionTo, address: Address, timeoutMs: number) {
-  const probe = Effect.flatMap(connectionTo(address), (connection) =>
-    connection.request(ApiVersions, 0, {}, { timeoutMs })
-  )
+  const { api, body } = API_VERSIONS_REQUEST
+  const probe = Effect.gen(function* () {
+    const connection = yield* connectionTo(address)
+    yield* connection.request(api, yield* versionOf(address, connection.apiVersions, { api }), body, { timeoutMs })
+  })
   for (;;) {
     yield* Effect.sleep(clientLimits.clientProbeMs)
     const result = yield* Effect.result(probe)

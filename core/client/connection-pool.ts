@@ -51,13 +51,14 @@ export const makePool = Effect.fnUntraced(function* (options: {
   })
 
   /**
-   * Removes a failed connection. An authentication failure stays cached for `clientDeniedMs`, so that callers get the
-   * same error without a new connection attempt.
+   * Removes a failed connection. A failed authentication stays cached for a while, so that callers get the same error
+   * without a new connection attempt.
    */
   const forgetFailed = (cause: Cause.Cause<ClientError>, forget: () => void): Effect.Effect<unknown> => {
-    const isDenied = Cause.findErrorOption(cause).pipe(Option.exists(({ reason }) => reason === "Denied"))
-    if (!isDenied) return Effect.sync(forget)
-    return Effect.forkIn(Effect.andThen(Effect.sleep(clientLimits.clientDeniedMs), Effect.sync(forget)), poolScope)
+    const reason = Option.getOrUndefined(Cause.findErrorOption(cause))?.reason
+    if (reason !== "Denied" && reason !== "Overloaded") return Effect.sync(forget)
+    const cachedMs = reason === "Denied" ? clientLimits.clientDeniedMs : clientLimits.clientOverloadedMs
+    return Effect.forkIn(Effect.andThen(Effect.sleep(cachedMs), Effect.sync(forget)), poolScope)
   }
 
   return Effect.fnUntraced(function* (address, use = "quick") {

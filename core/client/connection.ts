@@ -23,7 +23,11 @@ import { type ClientSecurity, usesTls } from "./security.ts"
 import { type PipelineLimits, RequestPipeline, type Slot } from "./request-pipeline.ts"
 import { hasSasl } from "#core/model/security-protocol.ts"
 
-export const CLIENT_SOFTWARE = { clientSoftwareName: "meridian", clientSoftwareVersion: "1" }
+/** The body is valid in every version. Do not pin an old one, because MSK Serverless supports none below 2. */
+export const API_VERSIONS_REQUEST = {
+  api: ApiVersions,
+  body: { clientSoftwareName: "meridian", clientSoftwareVersion: "1" }
+}
 
 export interface ConnectOptions {
   readonly host: string
@@ -234,7 +238,7 @@ const enqueue = <A extends Api>(pipeline: RequestPipeline, request: TimedCall<A>
  */
 const negotiate = Effect.fnUntraced(function* (pipeline: RequestPipeline, timeoutMs: number) {
   const requestInVersion = (version: number) => {
-    const request = { api: ApiVersions, version, body: CLIENT_SOFTWARE, expects: "response" } as const
+    const request = { ...API_VERSIONS_REQUEST, version, expects: "response" } as const
     return enqueue(pipeline, { ...request, timeoutMs, onTimeout: "close" }).response
   }
   let response = yield* requestInVersion(ApiVersions.versionMax)

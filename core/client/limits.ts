@@ -32,6 +32,8 @@ export const clientLimits = {
    * failed attempts.
    */
   clientDeniedMs: 5_000,
+  /** How long to wait before reconnecting to a broker that limits the rate of new connections. */
+  clientOverloadedMs: 1_000,
   /** The maximum number of SASL tokens sent in one authentication. */
   loginStepsMax: 8,
   /**

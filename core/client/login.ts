@@ -141,6 +141,9 @@ const sendToken = Effect.fnUntraced(function* (connection: LoginConnection, exch
   const response = yield* connection.request(SaslAuthenticate, version, { authBytes })
   if (response.errorCode === errorCodes.NONE) return response
   const why = exchange.refusal() ?? response.errorMessage ?? errorName(response.errorCode)
+  // MSK reports its limit on the rate of new IAM connections with the error code of wrong credentials.
+  if (response.errorMessage?.includes("Too many connects") === true)
+    return yield* notSent("Overloaded", connection.peer, "login", `the broker limits new connections: ${why}`)
   return yield* denied(connection, `the broker rejected the authentication: ${why}`)
 })
 

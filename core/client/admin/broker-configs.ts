@@ -1,10 +1,9 @@
 /** Reads the configs and the features of a cluster's brokers. It works with brokers since Kafka 0.11. */
 import { Effect } from "effect"
-import { ApiVersions } from "#core/protocol/api/18-api-versions.ts"
 import { DescribeConfigs, RESOURCE_TYPES } from "#core/protocol/api/32-describe-configs.ts"
 import { type ResponseOf } from "#core/protocol/schema.ts"
 import { type Cluster, type ClusterError } from "../cluster.ts"
-import { CLIENT_SOFTWARE } from "../connection.ts"
+import { API_VERSIONS_REQUEST } from "../connection.ts"
 import { checkErrorCode, retrying, unavailable, atAnyBroker } from "../leaders.ts"
 
 interface BrokerConfigValue {
@@ -54,6 +53,6 @@ export const describeFeatures = (
   cluster: Cluster,
   timeoutMs: number
 ): Effect.Effect<ReadonlyMap<string, number>, ClusterError> =>
-  atAnyBroker(cluster, { api: ApiVersions, body: CLIENT_SOFTWARE }, timeoutMs, (response) => [response]).pipe(
+  atAnyBroker(cluster, API_VERSIONS_REQUEST, timeoutMs, (response) => [response]).pipe(
     Effect.map(({ finalizedFeatures }) => new Map(finalizedFeatures.map((each) => [each.name, each.maxVersionLevel])))
   )

@@ -83,13 +83,15 @@ const clusterConfigsOf = ({ state }: Compared): ReadonlyMap<string, string> =>
 interface Unread extends Pick<Occurrence, "subject" | "affected" | "topics"> {
   /** What the request needs at the source. */
   readonly permission: string
+  /** What the operator should do if no permission helps. */
+  readonly precaution?: string
 }
 
 /** `error` is undefined if the source does not support the request. */
-const notCompared = ({ permission, ...unread }: Unread, error?: ClusterError): Occurrence => {
-  const isOld = error === undefined || isUnsupported(error)
-  const why = isOld ? "the source is too old to describe them" : failureText(error)
-  const fix = !isOld && isRefusal(error) ? `grant the mirror's user ${permission} at the source` : undefined
+const notCompared = ({ permission, precaution, ...unread }: Unread, error?: ClusterError): Occurrence => {
+  const isLacking = error === undefined || isUnsupported(error)
+  const why = isLacking ? "the source does not support the request that describes them" : failureText(error)
+  const fix = !isLacking && isRefusal(error) ? `grant the mirror's user ${permission} at the source` : precaution
   return { ...unread, kind: "not-compared", description: `the ${unread.subject} are not compared: ${why}`, fix }
 }
 
@@ -100,6 +102,12 @@ const orNotCompared = (unread: Unread, comparing: Occurrences, isCaught = isRefu
   Effect.catchIf(comparing, isCaught, (error) => Effect.succeed([notCompared(unread, error)]))
 
 const ON_CLUSTER = { affected: "all clients", permission: "DescribeConfigs on the cluster" }
+
+const ON_TOPICS = {
+  permission: "DescribeConfigs on the topics",
+  precaution:
+    "set the source's retention.ms, retention.bytes and cleanup.policy under `settings` in the mirror file before you accept this, or this cluster's defaults can delete records after the promotion"
+}
 
 const ofBrokers = (compared: Compared): Occurrences => {
   const here = { settings: compared.settings, cluster: clusterConfigsOf(compared), topics: compared.state?.topics() }
@@ -130,7 +138,7 @@ const ofTopics = Effect.fnUntraced(function* (compared: Compared) {
   return [...topics].flatMap(([sourceTopic, topic]): ReadonlyArray<Occurrence> => {
     const [configs, where] = [described?.get(sourceTopic), { affected: `topic ${topic}`, topics: [topic] }]
     if (configs === undefined || "_tag" in configs)
-      return [notCompared({ subject: "topics", permission: "DescribeConfigs on the topics", ...where }, configs)]
+      return [notCompared({ subject: "topics", ...ON_TOPICS, ...where }, configs)]
     return carriedTopicConfigs(configs, clusterConfigsOf(compared))
       .notCarried.filter(({ name }) => document.settings?.[name] === undefined)
       .map((left) => ({

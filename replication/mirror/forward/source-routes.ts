@@ -6,12 +6,12 @@
  */
 import { Effect, FiberSet, type Scope } from "effect"
 import { type Cluster } from "#core/client/cluster.ts"
+import { API_VERSIONS_REQUEST } from "#core/client/connection.ts"
 import { leaderIn } from "#core/client/leaders.ts"
 import { makeTopicIdReader, type ReadTopicIds } from "#core/client/topic-ids.ts"
 import { type PartitionState } from "#core/log/state/topic-state.ts"
 import { type ForwardError } from "#core/produce/produced-batch.ts"
 import { type Address, addressText } from "#core/client/address-book.ts"
-import { ApiVersions } from "#core/protocol/api/18-api-versions.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
 import { divergedText, isRecreated, sourceNameOf } from "../mirrored-topic.ts"
 import { Channel } from "./channel.ts"
@@ -110,7 +110,7 @@ export class SourceRoutes {
     this.#refresh()
     if (broker.isProbing) return
     broker.isProbing = true
-    const probe = this.#options.source.request(broker.address, { api: ApiVersions, versionMax: 0, body: {} })
+    const probe = this.#options.source.request(broker.address, API_VERSIONS_REQUEST)
     const cleared = Effect.map(probe, () => void (broker.failure = undefined))
     this.#runThenPause(Effect.ignore(cleared), () => (broker.isProbing = false))
   }

@@ -8,6 +8,7 @@
 import { Effect } from "effect"
 import { chunksOf } from "effect/Array"
 import { type Cluster, type ClusterError } from "#core/client/cluster.ts"
+import { API_VERSIONS_REQUEST } from "#core/client/connection.ts"
 import { retrying } from "#core/client/leaders.ts"
 import { buildProduceRequest, PRODUCE_BY_NAME } from "#core/client/produce-request.ts"
 import { type TopicState } from "#core/log/state/log-state.ts"
@@ -16,7 +17,6 @@ import { errorCodes, errorName } from "#core/protocol/error-codes.ts"
 import { buildBatch } from "#core/records/build-batch.ts"
 import { commitOffsets } from "#core/client/admin/commit-offsets.ts"
 import { type Problem } from "#core/config/problem.ts"
-import { ApiVersions } from "#core/protocol/api/18-api-versions.ts"
 import { InitProducerId } from "#core/protocol/api/22-init-producer-id.ts"
 import { mirrorLimits } from "../limits.ts"
 import { type OpenMirror } from "../mirror-services.ts"
@@ -140,7 +140,5 @@ const hasKip360 = (api: { readonly apiKey: number; readonly maxVersion: number }
  */
 export const acceptsUnknownProducers = (source: Cluster): Effect.Effect<boolean, ClusterError> =>
   retrying(source, { operation: "ApiVersions", timeoutMs: mirrorLimits.mirrorQueryMs }, ({ from }) =>
-    Effect.map(source.request(from, { api: ApiVersions, versionMax: 0, body: {} }), ({ apiKeys }) =>
-      apiKeys.some(hasKip360)
-    )
+    Effect.map(source.request(from, API_VERSIONS_REQUEST), ({ apiKeys }) => apiKeys.some(hasKip360))
   )

@@ -83,6 +83,17 @@ it("can mirror and promote if the source fails to describe its brokers and quota
   assert.isEmpty(blocking(m, "orders"))
 })
 
+it("advises a retention for the topics of a source without DescribeConfigs", () => {
+  const m = new ScriptedMirror()
+  m.source.lacking.add("DescribeConfigs")
+  m.topic("orders")
+  const { description, fixes } = m.apply().preview.differences!.find(({ name }) => name === "not-compared/topics")!
+  assert.include(description, "the source does not support the request")
+  assert.match(fixes.join(), /retention\.ms.* under `settings`/)
+  m.apply({ settings: { "retention.ms": -1 } })
+  m.until("the topic has that retention", () => m.state.topicByName("orders")?.configs.get("retention.ms") === "-1")
+})
+
 it("can promote beside a listed broker that does not respond, once that is accepted", () => {
   const m = new ScriptedMirror()
   m.topic("orders")

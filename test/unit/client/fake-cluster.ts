@@ -277,6 +277,8 @@ class FakeConnection implements Transport {
     const cluster = this.#cluster
     switch (header.apiKey) {
       case ApiVersions.key:
+        // MSK Serverless has no older version.
+        if (header.apiVersion < 2) return "hang up"
         return { api: ApiVersions, body: { errorCode: 0, apiKeys: advertise(servedApis) } }
       case Metadata.key:
         return {

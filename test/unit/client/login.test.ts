@@ -6,6 +6,8 @@ import { assert, describe, it } from "@effect/vitest"
 import { Effect, Fiber } from "effect"
 import { TestClock } from "effect/testing"
 import { connect } from "#core/client/connection.ts"
+import { makePool } from "#core/client/connection-pool.ts"
+import { clientLimits } from "#core/client/limits.ts"
 import { type SaslLogin } from "#core/client/security.ts"
 import { Metadata } from "#core/protocol/api/03-metadata.ts"
 import { SaslHandshake } from "#core/protocol/api/17-sasl-handshake.ts"
@@ -161,6 +163,33 @@ describe("a login", () => {
         server.answer(SaslHandshake, { errorCode, mechanisms })
         assert.match(yield* refusalOf(connecting), message)
       }
+    })
+  )
+
+  it.effect.each([
+    ["Too many connects", true, clientLimits.clientOverloadedMs],
+    ["Access denied", false, clientLimits.clientDeniedMs]
+  ] as const)("that MSK rejects with %j is retryable or not, and is repeated after a pause", ([why, isRetryable, ms]) =>
+    Effect.gen(function* () {
+      const server = new ScriptedServer()
+      const security = { protocol: "SASL_PLAINTEXT", sasl: plain } as const
+      const pool = makePool({ clientId: "tester", security, requestTimeoutMs: 10_000 })
+      const connectionTo = yield* Effect.provide(pool, server.layer)
+      const attempt = Effect.tap(Effect.forkScoped(Effect.flip(connectionTo({ host: "test", port: 1 }))), settled)
+      const first = yield* attempt
+      server.answer(ApiVersions, { errorCode: 0, apiKeys: SASL_APIS })
+      yield* settled
+      server.answer(SaslHandshake, { errorCode: 0, mechanisms: ["PLAIN"] })
+      yield* settled
+      const errorCode = errorCodes.SASL_AUTHENTICATION_FAILED
+      server.answer(SaslAuthenticate, { errorCode, errorMessage: `[an-id]: ${why}`, authBytes: Buffer.alloc(0) })
+      assert.strictEqual((yield* Fiber.join(first)).isRetryable, isRetryable)
+      yield* TestClock.adjust(ms / 2)
+      yield* attempt
+      assert.isEmpty(server.requests)
+      yield* TestClock.adjust(ms / 2)
+      yield* attempt
+      assert.lengthOf(server.requests, 1)
     })
   )
 

@@ -276,7 +276,7 @@ const ALL: ReadonlyArray<Served> = [
             : each
       ),
       { apiKey: InitProducerId.key, minVersion: 0, maxVersion: source.initProducerIdVersion }
-    ]
+    ].map((each) => ({ ...each, ...source.versions[each.apiKey] }))
   })),
   served(Metadata, metadata),
   served(ListOffsets, listOffsets),

@@ -80,6 +80,8 @@ export class SourceCluster {
   fetchesById = true
   /** Brokers only advertise this API, by which a mirror recognizes Kafka 2.5. */
   initProducerIdVersion = 3
+  /** Overrides the advertised versions of APIs, by their keys. */
+  versions: Readonly<Record<number, { readonly minVersion: number; readonly maxVersion: number }>> = {}
   /** Undefined if the cluster has no authorizer. */
   acls: ReadonlyArray<Acl> | undefined
   /** Undefined if the client may not describe them. */
