@@ -129,7 +129,7 @@ export const AgentReport = Schema.Struct({
     refusedWhy: Schema.optionalKey(Schema.String),
     /** The host and port of the server in use. */
     server: Schema.optionalKey(Schema.String),
-    /** Present only on PostgreSQL, if the agent has read it recently. Agents of 0.4.0 omit it. */
+    /** Present only on PostgreSQL, if the agent has read it recently. */
     failover: Schema.optionalKey(FailoverReport),
     /** Present only on CockroachDB. */
     survival: Schema.optionalKey(SurvivalReport)

@@ -33,8 +33,8 @@ export const ConnectedProducer = Schema.Struct({
   producerId: Schema.Finite,
   /** The mean time from reading a request to responding, or null if no request has had its response. */
   latencyMs: Schema.NullOr(Schema.Finite),
-  /** The part of its load that it writes inline. Agents of 0.4.0 do not report it. */
-  inlineBytesPerSecond: Schema.optional(Schema.Finite),
+  /** The part of its load that it writes inline. */
+  inlineBytesPerSecond: Schema.Finite,
   /** The most requests that the producer has had in flight. */
   requestsInFlightMax: Schema.Finite,
   /** Whether the producer is blocked on its window now (core/server/producer-window.ts). */

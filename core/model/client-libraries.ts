@@ -88,7 +88,7 @@ export interface Client {
 export interface Library {
   /** Empty if the library is unknown. */
   readonly library: string
-  /** Whether the name is inferred from request versions or the client id. Agents of 0.4.0 do not report it. */
+  /** Whether the name is inferred from request versions or the client id. */
   readonly isLibraryGuessed?: boolean | undefined
 }
 

@@ -130,13 +130,13 @@ const sumOfGroups = (same: ReadonlyArray<ClientGroup>): ClientGroup => {
     connections: sumOf(same, ({ connections }) => connections),
     ...sumOfTraffic(same),
     produceRequestsPerSecond: roundRate(sumOf(same, ({ produceRequestsPerSecond }) => produceRequestsPerSecond)),
-    inlineBytesPerSecond: roundRate(sumOf(same, ({ inlineBytesPerSecond = 0 }) => inlineBytesPerSecond)),
+    inlineBytesPerSecond: roundRate(sumOf(same, ({ inlineBytesPerSecond }) => inlineBytesPerSecond)),
     produceLatencyMs: responses === 0 ? null : roundRate(totalMs / responses),
     limit: same.find(({ limit }) => limit !== null)?.limit ?? null,
     hasUnknownZone: same.some(({ hasUnknownZone }) => hasUnknownZone === true),
     defects: unionOf(same.map(({ defects }) => defects)),
     avoidedDefects: unionOf(same.map(({ avoidedDefects }) => avoidedDefects)),
-    refusals: latestOf(same.flatMap(({ refusals = [] }) => refusals))
+    refusals: latestOf(same.flatMap(({ refusals }) => refusals))
   }
 }
 
@@ -147,7 +147,7 @@ const latestOf = (refusals: ReadonlyArray<Refusal>): ReadonlyArray<Refusal> => {
 }
 
 const urgencyOf = (group: ClientGroup): number =>
-  (group.refusals?.length ? 2 : Number(group.limit !== null)) + Number(needsAttention(group))
+  (group.refusals.length > 0 ? 2 : Number(group.limit !== null)) + Number(needsAttention(group))
 
 const bytesOf = (group: ClientGroup): number => group.bytesWrittenPerSecond + group.bytesReadPerSecond
 

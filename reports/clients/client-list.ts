@@ -24,8 +24,8 @@ export interface ClientGroup extends Traffic, Library {
   /** The open connections. */
   readonly connections: number
   readonly produceRequestsPerSecond: number
-  /** The part of `bytesWrittenPerSecond` that is written inline. Agents of 0.4.0 do not report it. */
-  readonly inlineBytesPerSecond?: number
+  /** The part of `bytesWrittenPerSecond` that is written inline. */
+  readonly inlineBytesPerSecond: number
   /** The mean time from reading a Produce request to responding, or null if there was no response. */
   readonly produceLatencyMs: number | null
   /** Null unless the agents have seen that the application's own settings limit one of its producers. */
@@ -36,8 +36,8 @@ export interface ClientGroup extends Traffic, Library {
   readonly defects: ReadonlyArray<string>
   /** The ids of the known defects that agents work around. */
   readonly avoidedDefects: ReadonlyArray<string>
-  /** The unsupported requests of the last 24 hours, the latest first. Agents of 0.4.0 do not report them. */
-  readonly refusals?: ReadonlyArray<Refusal>
+  /** The unsupported requests of the last 24 hours, the latest first. */
+  readonly refusals: ReadonlyArray<Refusal>
 }
 
 /** The connections of one application in one region. */
@@ -72,7 +72,7 @@ export const inlineWritersOf = <Row extends ClientGroup>(
   rows: ReadonlyArray<Row>
 ): ReadonlyArray<{ readonly row: Row; readonly rateText: string }> =>
   rows
-    .map((row) => ({ row, rate: row.inlineBytesPerSecond ?? 0 }))
+    .map((row) => ({ row, rate: row.inlineBytesPerSecond }))
     .filter(({ rate }) => rate >= 1)
     .toSorted((left, right) => right.rate - left.rate)
     .map(({ row, rate }) => ({ row, rateText: `${bytesText(rate)}/s` }))
@@ -88,7 +88,7 @@ export const libraryText = ({ library, isLibraryGuessed, version = "" }: Library
 export const REFUSAL_ADVICE =
   "upgrade the library, or configure it for Kafka 0.11 or later and for offsets in Kafka (docs/reference/kafka-compatibility.md)"
 
-export const refusalsText = ({ refusals = [] }: ClientGroup): string =>
+export const refusalsText = ({ refusals }: ClientGroup): string =>
   refusals.map(({ api, version, agoMs }) => `${api} v${version} (${durationText(agoMs)} ago)`).join(", ")
 
 /** The defects of a guessed library may not affect the application. */
@@ -97,7 +97,7 @@ export const bugText = ({ isLibraryGuessed }: Library): string =>
 
 /** Returns a few words for a table's cell. They are empty if there is no finding. */
 export const findingsText = (group: ClientGroup): string => {
-  const { limit, defects, hasUnknownZone, refusals = [] } = group
+  const { limit, defects, hasUnknownZone, refusals } = group
   return [
     ...(refusals.length > 0 ? ["refused requests"] : []),
     ...(limit === null ? [] : [`limited by ${limit.cause}`]),

@@ -88,6 +88,7 @@ export const sampleStatus = (west: West = {}, changes: Partial<ClusterStatus> = 
 const lossOf = (region: string, goOn = true, isLost = false): ClusterStatus["ifRegionLost"][number] => ({
   region,
   isLost,
+  isDown: isLost,
   writes: { goOn, why: goOn ? null : "too few buckets accept writes" },
   reads: { extent: "all", why: null },
   sequencerRegions: ["eu-west-1"],

@@ -102,7 +102,7 @@ const VERBOSE_COLUMNS: ReadonlyArray<Column<Application>> = [
 
 const refusalLines = (applications: ReadonlyArray<Application>): Lines => {
   const lines = applications
-    .filter(({ refusals = [] }) => refusals.length > 0)
+    .filter(({ refusals }) => refusals.length > 0)
     .map((each) => `${nameOf(each)} (${each.region}, ${namesText(each.hosts)}): ${refusalsText(each)}`)
   return lines.length === 0 ? [] : [...lines, `    ${REFUSAL_ADVICE}`]
 }

@@ -95,7 +95,8 @@ const problemLines = (problem: StatusProblem, status: ClusterStatus, paint: Pain
   return [
     `  ${printable(problemText(problem))}${duration}`,
     ...(why === null ? [] : [paint("quiet", `    ${printable(why)}`)]),
-    ...(advice ? [`    what to do: ${printable(advice)}`, paint("quiet", `    runbook: ${printable(link)}`)] : [])
+    `    what to do: ${printable(advice)}`,
+    paint("quiet", `    runbook: ${printable(link)}`)
   ]
 }
 

@@ -13,7 +13,7 @@ export interface ListeningAgent {
   readonly region: string
   /** A fenced agent may not be able to serve anybody. */
   readonly isFenced: boolean
-  /** Undefined if the agent is starting or runs version 0.4.0. */
+  /** Undefined if the agent is starting. */
   readonly listeners: ReadonlyArray<Listener> | undefined
 }
 

@@ -1,7 +1,7 @@
 /** Describes what the loss of a region would do [pure]. The terminal and the status page show the same clauses. */
 import { countText } from "#core/model/text/formatting.ts"
 import { type RegionLoss } from "./overview.ts"
-import { anyOf, isDown } from "./words.ts"
+import { anyOf } from "./words.ts"
 
 export interface Forecast {
   readonly tone: "good" | "warning" | "bad" | "quiet"
@@ -10,7 +10,7 @@ export interface Forecast {
 }
 
 export const forecastTitle = (losses: ReadonlyArray<RegionLoss>): string =>
-  `if ${losses.some(isDown) ? "one more" : "a"} region fails`
+  `if ${losses.some(({ isDown }) => isDown) ? "one more" : "a"} region fails`
 
 export const isHarmless = ({ writes, reads }: RegionLoss): boolean => writes.goOn && reads.extent === "all"
 
@@ -19,7 +19,7 @@ export const forecastOf = (loss: RegionLoss): Forecast => {
   // An effect that the topics chose with their placement, or that exists already, is only a warning.
   const isMild = writes.isUnknown || (writes.goOn && (reads.isByPlacement || reads.isUnchanged))
   const tone = isHarmless(loss) ? "good" : isMild ? "warning" : "bad"
-  if (isDown(loss)) {
+  if (loss.isDown) {
     if (clients?.stranded.length)
       return { tone: "bad", clauses: [DOWN, `its clients cannot fail over: ${clients.why}`] }
     if (loss.isLost) return { tone: "quiet", clauses: [DOWN] }

@@ -64,7 +64,6 @@ export interface MissingRole {
   readonly region: string | null
 }
 
-/** A status from an agent of 0.4.0 lacks the fields of the remedy. */
 export interface StatusProblem extends Remedy {
   readonly kind:
     | "writes"
@@ -93,8 +92,8 @@ export interface RegionLoss {
   readonly region: string
   /** The region has neither a live agent nor a reachable bucket, so the forecast describes the current state. */
   readonly isLost: boolean
-  /** The region has no live agent, but its buckets may still work. Agents of 0.4.0 omit this field. */
-  readonly isDown?: boolean
+  /** The region has no live agent, but its buckets may still work. */
+  readonly isDown: boolean
   /**
    * `isUnknown` means that writes might continue: `goOn` is false only because Meridian cannot tell whether the
    * metadata database would survive, or whether clients could fail over. `isByClients` means that `clients` is the reason.
@@ -117,7 +116,7 @@ export interface RegionLoss {
     readonly isByPlacement?: true
     readonly isUnchanged?: true
   }
-  /** Absent for a region with buckets only. Agents of 0.4.0 omit this field. */
+  /** Absent for a region with buckets only. */
   readonly clients?: ClientFailover
   /** The regions in which the sequencer may run. There are several if the choice cannot be predicted. */
   readonly sequencerRegions: ReadonlyArray<string>

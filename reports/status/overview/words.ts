@@ -1,12 +1,6 @@
 /** Describes the parts of the overview [pure]. The terminal and the status page use the same texts. */
 import { isoTime } from "#core/model/text/formatting.ts"
-import {
-  type BucketStatus,
-  type DatabaseSurvivalStatus,
-  type RegionLoss,
-  type RegionStatus,
-  type StatusProblem
-} from "./overview.ts"
+import { type BucketStatus, type DatabaseSurvivalStatus, type RegionStatus, type StatusProblem } from "./overview.ts"
 import { type Remedy } from "./remedies.ts"
 
 /** Returns the time, in whole seconds, at which something started that has lasted `forMs`. */
@@ -45,9 +39,6 @@ const GOALS = {
 } as const
 
 export const survivalText = (goal: DatabaseSurvivalStatus["goal"]): string => GOALS[goal]
-
-/** An agent of 0.4.0 reports only `isLost`. */
-export const isDown = (loss: Pick<RegionLoss, "isDown" | "isLost">): boolean => loss.isDown ?? loss.isLost
 
 /** Formats the name of an agent group: `analytics (read-only)`. */
 export const agentGroupText = ({ name, isReadOnly }: { readonly name: string; readonly isReadOnly: boolean }): string =>

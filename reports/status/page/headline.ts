@@ -1,7 +1,7 @@
 /** The first sentences of the page: the state of the cluster, and whether it could lose another region [pure]. */
 import { isHarmless } from "../overview/forecast-words.ts"
 import { isLive, type Overview, type StatusProblem } from "../overview/overview.ts"
-import { allOf, anyOf, isDown, maintenanceOf, problemText, sentence } from "../overview/words.ts"
+import { allOf, anyOf, maintenanceOf, problemText, sentence } from "../overview/words.ts"
 import { type Tone } from "../cell.ts"
 import { hasReadyAgent, isPlanned } from "./conditions.ts"
 
@@ -25,7 +25,7 @@ export const headlineOf = (status: Overview): Headline => {
     return { tone: "bad", problem, title: "", lead: worst?.why ?? lead }
   }
   const ofTopics = problems.filter(isOfTopics)
-  const stranded = status.ifRegionLost.filter((loss) => isDown(loss) && loss.clients?.stranded.length)
+  const stranded = status.ifRegionLost.filter((loss) => loss.isDown && loss.clients?.stranded.length)
   if (stranded.length > 0) {
     const causes = stranded.map(({ clients }) => sentence(clients!.why!))
     const lead = [...causes, ...ofTopics.map((each) => problemSentence(each, status))].join(" ")
@@ -100,8 +100,8 @@ const numberText = (count: number): string => NUMBERS[count] ?? String(count)
 
 const forecastOf = ({ ifRegionLost }: Overview): string => {
   // The buckets of a region that is down may still work, and be needed.
-  const remaining = ifRegionLost.filter((loss) => !loss.isLost && !(isDown(loss) && isHarmless(loss)))
-  const downCount = ifRegionLost.filter(isDown).length
+  const remaining = ifRegionLost.filter((loss) => !loss.isLost && !(loss.isDown && isHarmless(loss)))
+  const downCount = ifRegionLost.filter(({ isDown }) => isDown).length
   const isOneDown = downCount > 0
   const needed = remaining.filter((loss) => !isHarmless(loss)).map(({ region }) => region)
   if (needed.length === 0) {

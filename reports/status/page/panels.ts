@@ -2,7 +2,7 @@
 import { agoText } from "#core/model/text/formatting.ts"
 import { forecastOf } from "../overview/forecast-words.ts"
 import { type Overview, type RegionLoss, type StatusProblem } from "../overview/overview.ts"
-import { isDown, problemText } from "../overview/words.ts"
+import { problemText } from "../overview/words.ts"
 import { isPlanned } from "./conditions.ts"
 import { type Markup, tag } from "./markup.ts"
 
@@ -17,7 +17,7 @@ export const renderLoss = (loss: RegionLoss, { pressed }: Preview, change: (prev
   const [enter, leave] = [() => change({ hovered: region }), () => change({ hovered: undefined })]
   const { tone, clauses } = forecastOf(loss)
   // If only reads would suffer, their clause is the one to highlight.
-  const first = !isDown(loss) && loss.writes.goOn && loss.reads.extent !== "all" ? 1 : 0
+  const first = !loss.isDown && loss.writes.goOn && loss.reads.extent !== "all" ? 1 : 0
   const [verdict = "", ...cause] = clauses[first]!.split(/(?<=^[a-z ]+): /)
   const button = tag(
     "button",
@@ -30,7 +30,7 @@ export const renderLoss = (loss: RegionLoss, { pressed }: Preview, change: (prev
       onblur: leave,
       onclick: () => change({ pressed: pressed === region ? undefined : region, hovered: undefined })
     },
-    tag("b", {}, isDown(loss) ? region : `Without ${region}`),
+    tag("b", {}, loss.isDown ? region : `Without ${region}`),
     tag("span", { class: "verdict" }, verdict),
     tag("span", { class: "details" }, [...cause, ...clauses.toSpliced(first, 1)].join("; "))
   )

@@ -64,7 +64,9 @@ const application = {
   limit: null,
   hasUnknownZone: true,
   defects: ["a-defect"],
-  avoidedDefects: []
+  avoidedDefects: [],
+  inlineBytesPerSecond: 0,
+  refusals: []
 }
 
 export const statusPageStates: SystemTest = {

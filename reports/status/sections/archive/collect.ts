@@ -14,7 +14,7 @@ import { type ArchiveFields, type ArchiveState, section as view } from "./view.t
 
 const ArchiveReport = Schema.Struct({
   archive: Schema.Struct({
-    mode: Schema.Literals(["on", "disabled", "unprotected"]),
+    mode: Schema.Literal("on"),
     archivedSeq: Schema.Finite,
     lagMs: Schema.Finite,
     baseLagMs: Schema.Finite,
@@ -56,7 +56,7 @@ const combine = (
   // Only the agent that has responded to a request knows that it has given up waiting. Its view may be outdated.
   const isLate = ({ archive }: ArchiveReport): boolean => archive.hasLateChange && archive.archivedSeq === archivedSeq
   return {
-    mode: ofSequencer?.mode ?? "on",
+    mode: "on",
     archivedSeq: archivedSeq === 0 ? null : archivedSeq,
     lagMs: ofSequencer?.lagMs ?? null,
     baseLagMs: ofSequencer?.baseLagMs ?? null,

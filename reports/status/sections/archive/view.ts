@@ -8,8 +8,8 @@ export interface ArchiveFields {
 }
 
 export interface ArchiveState {
-  /** Only a sequencer of version 0.4.0 reports another mode than `on`. */
-  readonly mode: "on" | "disabled" | "unprotected"
+  /** Scripts read this field. */
+  readonly mode: "on"
   /** The last archived row. It is null unless the archive is known to have a base. */
   readonly archivedSeq: number | null
   /** The age of the oldest row that the archive lacks. It is null until the sequencer has reported. */

@@ -67,7 +67,7 @@ const summaryLines = (rows: ReadonlyArray<ClientStatus>): ReadonlyArray<string> 
   const count = (finding: string, hasFinding: (row: ClientStatus) => boolean): ReadonlyArray<string> =>
     rows.some(hasFinding) ? [`${plural(rows.filter(hasFinding).length, "application")} ${finding}`] : []
   const findings = [
-    ...count("with refused requests", ({ refusals = [] }) => refusals.length > 0),
+    ...count("with refused requests", ({ refusals }) => refusals.length > 0),
     ...count("limited by own settings", ({ limit }) => limit !== null),
     ...count("with known bugs", (row) => row.defects.length > 0 && row.isLibraryGuessed !== true),
     ...count("with possible bugs", (row) => row.defects.length > 0 && row.isLibraryGuessed === true),
@@ -102,7 +102,7 @@ const detailsOf = (row: ClientStatus, { defects }: ClientList<ClientStatus>): Re
   const defectNotes = (label: string, ids: ReadonlyArray<string>): ReadonlyArray<Block> =>
     defects.flatMap(({ id, problem, advice }) => (ids.includes(id) ? note(label, `${problem}. ${advice}.`) : []))
   const notes = [
-    ...(row.refusals?.length ? [note("refused", `${refusalsText(row)}.`), note("fix", `${REFUSAL_ADVICE}.`)] : []),
+    ...(row.refusals.length > 0 ? [note("refused", `${refusalsText(row)}.`), note("fix", `${REFUSAL_ADVICE}.`)] : []),
     ...(row.limit === null ? [] : [note("limit", `${row.limit.why}.`), note("fix", `${row.limit.advice}.`)]),
     ...(row.hasUnknownZone === true ? [note("unknown zone", `${UNKNOWN_ZONE_ADVICE}.`)] : []),
     ...defectNotes(bugText(row), row.defects),

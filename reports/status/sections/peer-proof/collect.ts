@@ -2,19 +2,15 @@
  * Determines from the agents' reports whether they authenticate to each other, and whether authentication can safely be
  * required.
  */
-import { hasFeature } from "#core/log/format/format-level.ts"
-import { SECRET_FORMAT } from "#core/peer/database-secret.ts"
 import { type AgentReport } from "#regions/agent-report.ts"
 import { defineSection } from "../../collector.ts"
 import { type PeerProofStatus, section as view } from "./view.ts"
 
 export const section = defineSection(view, {
-  collect: ({ members, reports, topology, log }) => {
+  collect: ({ members, reports, topology }) => {
     const byName = new Map(reports.map(({ name, report }) => [name, report]))
     const all = members.map((name) => ({ name, report: byName.get(name) }))
-    const proof = peerProofOf(all, topology.security.clientsLogIn)
-    const isAutomatic = proof.state === "none" && hasFeature(log.state, SECRET_FORMAT)
-    return { peerProof: isAutomatic ? { ...proof, state: "automatic" as const } : proof }
+    return { peerProof: peerProofOf(all, topology.security.clientsLogIn) }
   }
 })
 
@@ -28,7 +24,7 @@ const OBSTACLES_MAX = 10
 
 export const peerProofOf = (members: ReadonlyArray<Member>, clientsLogIn: boolean): PeerProofStatus => {
   const modes = members.flatMap(({ report }) => (report === undefined ? [] : [report.peers?.mode]))
-  if (modes.every((mode) => mode === undefined)) return { state: "none", clientsLogIn, obstacles: [] }
+  if (modes.every((mode) => mode === undefined)) return { state: "automatic", clientsLogIn, obstacles: [] }
   if (modes.every((mode) => mode === "require")) return { state: "required", clientsLogIn, obstacles: [] }
   const obstacles = [...new Set(members.flatMap((member) => obstaclesOf(member, members)))].slice(0, OBSTACLES_MAX)
   return { state: obstacles.length === 0 ? "proven" : "offered", clientsLogIn, obstacles }

@@ -7,11 +7,11 @@ export interface PeerProofFields {
 
 export interface PeerProofStatus {
   /**
-   * Without `security.peers`, the state is `automatic` from format level 7, and `none` before. The other states describe
-   * the credentials of `security.peers`. `proven`: all agents have them, so they can safely be required. `required`: all
+   * Without `security.peers`, the state is `automatic`. The other states describe the credentials of
+   * `security.peers`. `proven`: all agents have them, so they can safely be required. `required`: all
    * responding agents require them.
    */
-  readonly state: "none" | "automatic" | "offered" | "proven" | "required"
+  readonly state: "automatic" | "offered" | "proven" | "required"
   /** Whether any listener authenticates its clients. */
   readonly clientsLogIn: boolean
   /** The reasons why authentication between agents cannot be required yet. Only the first few are listed. */
@@ -19,7 +19,6 @@ export interface PeerProofStatus {
 }
 
 const PEER_PROOF = {
-  none: "none: clients authenticate, but the peer port accepts anybody until format level 7",
   automatic: "required, with the secret from the database",
   offered: "offered; do not require it yet",
   proven: "given by all agents; safe to require (security.peers.mode: require)",
@@ -31,7 +30,7 @@ export const section: SectionView<PeerProofFields> = {
   title: "Security",
   position: 140,
   view: ({ peerProof: proof }) =>
-    proof === undefined || ((proof.state === "none" || proof.state === "automatic") && !proof.clientsLogIn)
+    proof.state === "automatic" && !proof.clientsLogIn
       ? []
       : [note("proof of membership between agents", PEER_PROOF[proof.state], ...proof.obstacles)]
 }

@@ -9,7 +9,7 @@ export interface TransactionsFields {
 }
 
 export interface TransactionsStatus {
-  /** Always true. Scripts and the program of 0.4.0 read this field. */
+  /** Always true. Scripts read this field. */
   readonly isEnabled: boolean
   readonly transactionalIds: number
   /** The two rates and `timeouts` are null if the sequencer has not reported them. */

@@ -126,7 +126,7 @@ it("calls it safe to require proof only when each agent has given it to each oth
     return [state, ...obstacles].join(": ")
   }
   const a = report("offer", ["b"])
-  assert.strictEqual(status({}, {}), "none")
+  assert.strictEqual(status({}, {}), "automatic")
   assert.match(status(a, {}), /^offered: b has no security.peers/)
   assert.strictEqual(status(a, undefined), "offered: b does not respond")
   assert.strictEqual(status(a, report("offer")), "offered: b has not reached a yet")

@@ -48,9 +48,9 @@ it.each<[string, number, object, ReadonlyArray<string>]>([
 )
 
 it("lists the largest inline writer first, with the setting that would avoid it", () => {
-  const row = { library: "java", version: "4", region: "a", defects: [], avoidedDefects: [], limit: null }
+  const row = { library: "java", version: "4", region: "a", defects: [], avoidedDefects: [], refusals: [], limit: null }
   const shown = [
-    { ...row, clientId: "bulk" },
+    { ...row, clientId: "bulk", inlineBytesPerSecond: 0 },
     { ...row, clientId: "small", inlineBytesPerSecond: 100 },
     { ...row, clientId: "orders", inlineBytesPerSecond: MiB, limit: { advice: "set batch.size" } }
   ]

@@ -247,7 +247,7 @@ describe("in a terminal", () => {
 })
 
 it("says `safe to require` only when it is, so that a script can search for these words", () => {
-  const states = ["none", "offered", "proven", "required"] as const
+  const states = ["automatic", "offered", "proven", "required"] as const
   const saysSafe = (state) =>
     statusText({ ...statusOf(), peerProof: { state, clientsLogIn: true, obstacles: [] } }).includes("safe to require")
   assert.deepStrictEqual(states.filter(saysSafe), ["proven"])

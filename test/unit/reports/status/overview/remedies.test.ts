@@ -45,11 +45,6 @@ describe("meridian status", () => {
     assert.include(statusText(statusOf({ [WEST]: GONE })), "runbook: docs/disasters.md#a-region-is-temporarily-down\n")
   })
 
-  it("prints the problems of an agent of 0.4.0, which have no advice", () => {
-    const problems = [{ kind: "region", name: WEST, text: "has no live agent", why: null, since: null }]
-    assert.include(statusText({ ...statusOf(), problems }), "problems:\n  region us-west-2 has no live agent\n\n")
-  })
-
   it("speaks of one more region only if one is down", () => {
     assert.include(statusText(statusOf()), "if a region fails:")
     assert.include(statusText(statusOf({ [WEST]: GONE })), "if one more region fails:")
