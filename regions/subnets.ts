@@ -1,5 +1,6 @@
 /** Parses subnets that are written as ZONE=CIDR, and finds the zone of an address [pure]. */
-import { BlockList, isIP } from "node:net"
+import { isIP } from "node:net"
+import { addressBitsOf, subnetBitsOf } from "#core/model/address-prefix.ts"
 import { type OrProblem } from "#core/model/problem.ts"
 
 export interface Subnet {
@@ -11,12 +12,10 @@ export interface Subnet {
 export const parseSubnet = (written: string): OrProblem<Subnet> => {
   const [, zone, network = "", bits] = /^([^=]+)=([^/%]+)\/(\d{1,3})$/.exec(written) ?? []
   if (zone === undefined || isIP(network) === 0) return "write ZONE=CIDR, such as use1-az1=10.0.0.0/20"
-  const [family, prefixBits] = [familyOf(network), Number(bits)]
-  const bitsMax = family === "ipv4" ? 32 : 128
-  if (prefixBits > bitsMax) return `the prefix is longer than the address: write at most /${bitsMax}`
-  const list = new BlockList()
-  list.addSubnet(network, prefixBits, family)
-  return { zone, prefixBits, has: (address) => familyOf(address) === family && list.check(address, family) }
+  const prefix = subnetBitsOf(`${network}/${bits}`)
+  if (prefix === undefined)
+    return `the prefix is longer than the address: write at most /${addressBitsOf(network)!.length - 1}`
+  return { zone, prefixBits: Number(bits), has: (address) => addressBitsOf(address)?.startsWith(prefix) === true }
 }
 
 /**
@@ -31,5 +30,3 @@ export const makeZoneFinder = (written: ReadonlyArray<string>): ((address: strin
     .toSorted((left, right) => right.prefixBits - left.prefixBits)
   return (address) => subnets.find(({ has }) => has(address))?.zone
 }
-
-const familyOf = (address: string): "ipv4" | "ipv6" => (isIP(address) === 4 ? "ipv4" : "ipv6")

@@ -8,24 +8,28 @@ import { type Acl, type AclFilter, matchesFilter, WILDCARD } from "#core/securit
 import { failed, invalid } from "../../process/command-failed.ts"
 import { adminCommand, timeoutMs } from "../shared/admin-client.ts"
 import { type Confirmation, reportChange, requireConfirmation } from "../shared/changes.ts"
-import { type Lines, linesText, report, tableOr } from "../shared/output.ts"
+import { type Lines, linesText, listed, report, tableOr } from "../shared/output.ts"
 import type { Selection } from "./flags.ts"
-import { additionProblem, filtersOf, missingFlagsOf } from "./selection.ts"
+import { mistakeOf } from "./mistakes.ts"
+import { filtersOf, missingFlagsOf } from "./selection.ts"
 
 export const list = adminCommand(function* (cluster, flags: Selection) {
   const filters = filtersOf(flags, "Match")
   if (typeof filters === "string") return yield* invalid(filters)
   const acls = yield* findAcls(cluster, filters)
-  return yield* report(acls, () => linesText(tableOf(acls, "no ACLs")))
+  const mistakes = [...new Set(acls.flatMap((acl) => mistakeOf(acl) ?? []))]
+  return yield* report(acls, () => linesText(tableOf(acls, "no ACLs"), listed("probable mistakes", mistakes)))
 })
 
 export const add = adminCommand(function* (cluster, flags: Selection & { readonly dryRun: boolean }) {
   const { dryRun: isDryRun } = flags
   const filters = filtersOf(flags, "Literal")
   if (typeof filters === "string") return yield* invalid(filters)
-  const problem = filters.map(additionProblem).find((each) => each !== undefined)
-  if (problem !== undefined) return yield* invalid(problem)
+  const missing = filters.map(missingFlagsOf).find((each) => each !== undefined)
+  if (missing !== undefined) return yield* invalid(`give ${missing}`)
   const wanted = filters.map((filter) => ({ ...filter, host: filter.host ?? WILDCARD }) as Acl)
+  const mistake = wanted.map(mistakeOf).find((each) => each !== undefined)
+  if (mistake !== undefined) return yield* invalid(mistake)
   const existing = new Set((yield* findAcls(cluster, wanted)).map(aclKey))
   const distinct = new Map(wanted.map((acl) => [aclKey(acl), acl]))
   const acls = [...distinct].flatMap(([key, acl]) => (existing.has(key) ? [] : acl))

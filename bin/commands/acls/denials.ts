@@ -20,6 +20,7 @@ import { invalid } from "../../process/command-failed.ts"
 import { type ClusterFlags, connectCommand } from "../shared/cluster-client.ts"
 import { connectionWords } from "../shared/cluster-target.ts"
 import { printable, quietly, report, textTable, type Lines } from "../shared/output.ts"
+import { mistakeOf } from "./mistakes.ts"
 
 export const run = Effect.fnUntraced(function* (flags: ClusterFlags & { readonly principal: string | undefined }) {
   const { principal } = flags
@@ -108,6 +109,8 @@ const commandsFor = (same: Denials, flags: ClusterFlags): ReadonlyArray<string> 
   if (resourceName === WILDCARD || principal === EVERYBODY || ![resourceName, ...commands.flat()].every(isExact)) {
     return ["# No command is shown for names that are empty, truncated, a wildcard, or not printable."]
   }
+  if (needed.length > 0 && mistakeOf({ ...denial, patternType: "Literal", host: WILDCARD }) !== undefined)
+    return ["# No command is shown for names that look like a pattern or a list: use kafka-acls.sh."]
   return commands.map((words) => ["meridian", "acls", ...words, ...connectionWords(flags)].map(shellWord).join(" "))
 }
 

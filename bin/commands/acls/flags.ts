@@ -14,7 +14,7 @@ export type Selection = Flags<typeof selection> & { readonly principals?: Readon
 const selection = {
   allowed: repeated("allow-principal", "PRINCIPAL", "Principal that is allowed, written as User:NAME; may be repeated"),
   denied: repeated("deny-principal", "PRINCIPAL", "Principal that is denied; may be repeated"),
-  hosts: repeated("host", "ADDRESS", "IP address of the principals; may be repeated"),
+  hosts: repeated("host", "ADDRESS", "IP address or subnet of the principals, such as 10.0.0.0/8; may be repeated"),
   operations: repeated("operation", "NAME", `One of ${OPERATIONS.join(", ")}; may be repeated`),
   producer: toggle(
     "producer",

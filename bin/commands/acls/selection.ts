@@ -1,5 +1,4 @@
 /** Turns the flags of `meridian acls` into filters [pure]. A filter whose fields are all set is an ACL. */
-import { isIP } from "node:net"
 import { type OrProblem } from "#core/model/problem.ts"
 import {
   type AclFilter,
@@ -8,8 +7,7 @@ import {
   OPERATIONS,
   RESOURCE_TYPES,
   type Resource,
-  type ResourceType,
-  WILDCARD
+  type ResourceType
 } from "#core/security/rules/acl.ts"
 import type { Selection } from "./flags.ts"
 
@@ -66,16 +64,4 @@ export const missingFlagsOf = ({ principal, resourceType, operation }: AclFilter
   if (principal === null) return "--allow-principal or --deny-principal"
   if (resourceType === null) return "--topic, --group, --transactional-id or --cluster"
   return operation === null ? "--operation, --producer or --consumer" : undefined
-}
-
-/** Finds the mistakes that Kafka accepts, although the new ACL would never apply. */
-export const additionProblem = (filter: AclFilter): string | undefined => {
-  const { resourceType, resourceName: name, patternType, host } = filter
-  const missing = missingFlagsOf(filter)
-  if (missing !== undefined) return `give ${missing}`
-  if (host !== null && host !== WILDCARD && isIP(host) === 0) return `--host ${host}: must be a single IP address`
-  if (name === WILDCARD && patternType === "Literal") return undefined
-  return (resourceType === "Topic" && /[^\w.-]/.test(name!)) || name === WILDCARD
-    ? `${name} would match nothing: repeat the flag for several names, and write a prefix without *, with --resource-pattern-type prefixed`
-    : undefined
 }

@@ -31,7 +31,7 @@ export const createAcls = defineHandler(CreateAcls, onCluster("Alter", refused),
     if (request.creations.length > authorizationLimits.aclsPerRequestMax) return refused(TOO_MANY, request)
     const checked = request.creations.map((creation) => {
       const acl = decodeAcl({ ...creation, patternType: creation.resourcePatternType })
-      return typeof acl === "string" ? acl : (aclProblem(acl) ?? acl)
+      return typeof acl === "string" ? acl : (aclProblem(log.state, acl) ?? acl)
     })
     const create = checked.filter((each) => typeof each !== "string")
     yield* auditAcls("audit.create_acls", context, create)

@@ -22,14 +22,14 @@ import {
   groupHandler,
   subscribesToDenied
 } from "../groups/group-handler.ts"
-import { canonicalHost } from "#core/model/host.ts"
+import { clientOf } from "#core/security/rules/acl-index.ts"
 import { isUnchangedConsumer } from "#core/groups/rules/stored-members.ts"
 
 export const consumerGroupHeartbeatApi = defineGroupApi({
   api: ConsumerGroupHeartbeat,
   isRepeatable: false,
   handle: (request, coordinator, { apiVersion, clientId, clientHost, principal }) => {
-    const topicFilter = coordinator.authorizer?.topicFilterOf({ principal, host: canonicalHost(clientHost.slice(1)) })
+    const topicFilter = coordinator.authorizer?.topicFilterOf(clientOf(principal, clientHost.slice(1)))
     const client = { version: apiVersion, clientId, clientHost, topicFilter }
     const requested = { ...request, ...client, freshId: coordinator.freshId() }
     const { groups, nowMs } = coordinator

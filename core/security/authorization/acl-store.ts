@@ -5,18 +5,26 @@
 import { type Effect } from "effect"
 import { changeSecurityRows, rowProblem } from "./table-changes.ts"
 import { type CommitLog } from "#core/log/commit-log.ts"
+import { hasFeature, missingFeatureText } from "#core/log/format/format-level.ts"
+import { type LogState } from "#core/log/state/log-state.ts"
 import { type SecurityRow } from "#core/log/features/security/security-tables.ts"
+import { truncate } from "#core/model/text/user-text.ts"
 import { type Outcome } from "#core/protocol/error-codes.ts"
 import { aclKey } from "#core/security/rules/acl-codes.ts"
+import { HOST_ADVICE, hostPrefixOf, isSubnet, SUBNET_ACLS_FORMAT } from "#core/security/rules/acl-host.ts"
 import { type Acl, CLUSTER } from "#core/security/rules/acl.ts"
 
-/** Returns why the ACL cannot be created. It runs Kafka's checks and checks the size of the row. */
-export const aclProblem = (acl: Acl): string | undefined => {
+/** Returns why the ACL cannot be created. Beyond Kafka's checks, its row must fit, and every agent must apply its host. */
+export const aclProblem = (state: Pick<LogState, "formatLevel">, acl: Acl): string | undefined => {
   if (acl.resourceType === "Cluster" && acl.resourceName !== CLUSTER.resourceName) {
     return `The only valid name for the CLUSTER resource is ${CLUSTER.resourceName}`
   }
   if (acl.resourceName === "") return "Invalid empty resource name"
   if (!acl.principal.includes(":")) return `Could not parse principal from \`${acl.principal}\`: write User:NAME`
+  if (hostPrefixOf(acl.host) === undefined)
+    return `The host \`${truncate(acl.host)}\` matches no client: ${HOST_ADVICE}`
+  if (isSubnet(acl.host) && !hasFeature(state, SUBNET_ACLS_FORMAT))
+    return missingFeatureText(SUBNET_ACLS_FORMAT, "an ACL for a subnet")
   return rowProblem("acls", [aclKey(acl), ""])
 }
 

@@ -9,7 +9,7 @@ import { Clock, Effect, FiberSet } from "effect"
 import { type Settings } from "#core/config/settings.ts"
 import { type TopicFilter } from "#core/groups/rules/consumer/consumer-types.ts"
 import { type CommitLog } from "#core/log/commit-log.ts"
-import { AclIndex, type Client } from "#core/security/rules/acl-index.ts"
+import { AclIndex, type Client, clientOf } from "#core/security/rules/acl-index.ts"
 import { type AclPolicy, allowedOperations, hasSubstitute, permits } from "#core/security/rules/acl-policy.ts"
 import { type Operation, type Resource, topicResource } from "#core/security/rules/acl.ts"
 import { hasOperation, type OperationSet, SUPPORTED_OPERATIONS } from "#core/security/rules/operation-set.ts"
@@ -110,9 +110,9 @@ const follow = (log: Pick<CommitLog["Service"], "state" | "onApplied">, index: A
   })
 }
 
-/** Returns a cache key. All clients of a principal share one key, except clients whose address appears in an ACL. */
-const permissionsKeyOf = ({ index }: AclPolicy, { principal, host }: Client): string =>
-  JSON.stringify([index.version, principal, index.namesHost(host) ? host : null])
+/** Returns a cache key. The clients of a principal share one key if the same hosts of ACLs match them. */
+const permissionsKeyOf = ({ index }: AclPolicy, client: Client): string =>
+  JSON.stringify([index.version, client.principal, index.narrowestHostOf(client)])
 
 class RequestAccess implements Access, Caller {
   readonly isEnforced: boolean
@@ -157,8 +157,10 @@ class RequestAccess implements Access, Caller {
   }
 
   permissionsKey(): string {
+    if (!this.isEnforced) return ""
     const { decisions, policy } = this.#authorizer
-    return this.isEnforced ? permissionsKeyOf(policy, decisions.clientOf(this)) : ""
+    const client = decisions.clientOf(this)
+    return (client.permissionsKey ??= permissionsKeyOf(policy, client))
   }
 
   #audit(operation: Operation, { resourceType, resourceName }: Resource): void {
@@ -180,6 +182,7 @@ interface Caller {
 
 interface CachedClient extends Client {
   readonly topics: Map<string, OperationSet>
+  permissionsKey: string | undefined
 }
 
 /**
@@ -222,7 +225,8 @@ class DecisionCache {
     }
     let client = this.#byPeer.get(peer)
     if (client?.principal !== principal) {
-      this.#byPeer.set(peer, (client = { principal, host: hostOfPeer(peer), topics: new Map() }))
+      client = { ...clientOf(principal, hostOfPeer(peer)), topics: new Map(), permissionsKey: undefined }
+      this.#byPeer.set(peer, client)
       this.#count += 1
     }
     return client

@@ -9,7 +9,7 @@ import { type Operation, type Resource, type ResourceType } from "#core/security
 import { truncate } from "#core/model/text/user-text.ts"
 import { authorizationLimits } from "./limits.ts"
 
-export interface Denial extends Client, Resource {
+export interface Denial extends Pick<Client, "principal" | "host">, Resource {
   readonly operation: Operation
   readonly api: string
   readonly clientId: string

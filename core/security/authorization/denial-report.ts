@@ -3,6 +3,7 @@
  * under the current ACLs, so it gets shorter as the operator adds the missing ACLs.
  */
 import { type Settings } from "#core/config/settings.ts"
+import { clientOf } from "#core/security/rules/acl-index.ts"
 import { obstacles, permits } from "#core/security/rules/acl-policy.ts"
 import { type Authorizer } from "./authorizer.ts"
 import { type CountedDenial } from "./denial-audit.ts"
@@ -26,11 +27,16 @@ export type AgentDenials = { readonly agent: string } & (DenialReport | { readon
 export const buildDenialReport = (authorizer: Authorizer | undefined): DenialReport => {
   if (authorizer === undefined) return { mode: "off", sinceMs: null, denials: [], omittedCount: 0 }
   const { mode, policy, audit } = authorizer
-  const standing = audit.denials().filter((denial) => !permits(policy, denial, denial.operation, denial))
+  const standing = audit
+    .denials()
+    .filter((denial) => !permits(policy, clientOf(denial.principal, denial.host), denial.operation, denial))
   const denials: Array<ReportedDenial> = []
   let bytes = 0
   for (const denial of standing) {
-    const reported = { ...denial, ...obstacles(policy, denial, denial.operation, denial) }
+    const reported = {
+      ...denial,
+      ...obstacles(policy, clientOf(denial.principal, denial.host), denial.operation, denial)
+    }
     bytes += Buffer.byteLength(JSON.stringify(reported))
     if (bytes > authorizationLimits.reportBytesMax) break
     denials.push(reported)

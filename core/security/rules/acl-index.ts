@@ -6,7 +6,9 @@
  * not grow with the ACLs of other resources or principals. Adding or removing an ACL is equally cheap.
  */
 import { aclOfKey } from "./acl-codes.ts"
+import { addressBitsOf } from "#core/model/address-prefix.ts"
 import { canonicalHost } from "#core/model/host.ts"
+import { hostPrefixOf } from "./acl-host.ts"
 import { type Acl, EVERYBODY, type Resource, RESOURCE_TYPES, WILDCARD } from "./acl.ts"
 import { type OperationSet, operationsOf } from "./operation-set.ts"
 
@@ -14,12 +16,20 @@ export interface Client {
   readonly principal: string
   /** The client's address in canonical form (see `canonicalHost`). */
   readonly host: string
+  /** The bits of the address, or an empty string if the host is not an address. */
+  readonly bits: string
 }
+
+export const clientOf = (principal: string, host: string): Client => ({
+  principal,
+  host: canonicalHost(host),
+  bits: addressBitsOf(host) ?? ""
+})
 
 export interface Rule {
   readonly acl: Acl
-  /** The ACL's host in canonical form. */
-  readonly host: string
+  /** The bits of the ACL's host (see `hostPrefixOf`). */
+  readonly hostPrefix: string | undefined
   readonly operations: OperationSet
 }
 
@@ -40,8 +50,9 @@ export class AclIndex {
   readonly #byKey = new Map<string, Rule>()
   readonly #byType = new Map(RESOURCE_TYPES.map((type) => [type, new Patterns()]))
   readonly #byPrincipal: Rules = new Map()
-  /** The number of ACLs for each host. */
+  /** The number of ACLs for each host prefix, and for each length of one. */
   readonly #hosts = new Map<string, number>()
+  readonly #hostLengths = new Map<number, number>()
 
   get size(): number {
     return this.#byKey.size
@@ -58,7 +69,7 @@ export class AclIndex {
   add(key: string): void {
     const acl = aclOfKey(key)
     if (typeof acl === "string" || this.#byKey.has(key)) return
-    const rule = { acl, host: canonicalHost(acl.host), operations: operationsOf(acl) }
+    const rule = { acl, hostPrefix: hostPrefixOf(acl.host), operations: operationsOf(acl) }
     const byName = this.#byType.get(acl.resourceType)![acl.patternType]
     const rules: Rules = byName.getOrInsert(acl.resourceName, new Map())
     for (const each of [rules, this.#byPrincipal])
@@ -99,24 +110,34 @@ export class AclIndex {
     return rulesIn([this.#byPrincipal], client)
   }
 
-  /** Whether any ACL is for this address in particular. */
-  namesHost(host: string): boolean {
-    return this.#hosts.has(host)
+  /**
+   * Returns the longest host prefix of any ACL that matches the client. Every other host that matches contains that one,
+   * so the same ACL hosts match all clients with the same result.
+   */
+  narrowestHostOf({ bits }: Client): string {
+    let longest = 0
+    for (const length of this.#hostLengths.keys())
+      if (length > longest && length <= bits.length && this.#hosts.has(bits.slice(0, length))) longest = length
+    return bits.slice(0, longest)
   }
 
-  #count({ acl, host }: Rule, step: 1 | -1): void {
+  #count({ acl, hostPrefix }: Rule, step: 1 | -1): void {
     const { prefixLengths } = this.#byType.get(acl.resourceType)!
     if (acl.patternType === "Prefixed") count(prefixLengths, acl.resourceName.length, step)
-    count(this.#hosts, host, step)
+    if (hostPrefix !== undefined) {
+      count(this.#hosts, hostPrefix, step)
+      count(this.#hostLengths, hostPrefix.length, step)
+    }
     this.version += 1
   }
 }
 
-const rulesIn = (patterns: ReadonlyArray<Rules>, { principal, host }: Client): ReadonlyArray<Rule> => {
+const rulesIn = (patterns: ReadonlyArray<Rules>, { principal, bits }: Client): ReadonlyArray<Rule> => {
   const found: Array<Rule> = []
   for (const rules of patterns) {
     for (const name of [principal, EVERYBODY]) {
-      for (const rule of rules.get(name) ?? []) if (rule.host === WILDCARD || rule.host === host) found.push(rule)
+      for (const rule of rules.get(name) ?? [])
+        if (rule.hostPrefix !== undefined && bits.startsWith(rule.hostPrefix)) found.push(rule)
     }
   }
   return found

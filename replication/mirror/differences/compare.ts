@@ -1,5 +1,5 @@
 /**
- * Reads the configs, quotas and features of a mirror's source, and lists those that the mirror does not carry over.
+ * Reads the configs, quotas, ACLs and features of a mirror's source, and lists those that the mirror does not carry over.
  *
  * Invariant: nothing that the source hides is taken for equal. A request that it responds to with a permanent error
  * yields a difference of the kind `not-compared`, and any other error fails the comparison, unless
@@ -9,6 +9,7 @@
  */
 import { Effect } from "effect"
 import { auditConfigs } from "#core/agent/topics/alter-configs.ts"
+import { describeAcls } from "#core/client/admin/acls.ts"
 import { describeBrokers, describeFeatures } from "#core/client/admin/broker-configs.ts"
 import { fetchConfigs } from "#core/client/admin/configs.ts"
 import { fetchGroupOffsets, type ListedGroup, listGroups } from "#core/client/admin/groups.ts"
@@ -21,6 +22,7 @@ import { topicConfigByName } from "#core/config/topic-config.ts"
 import { ALL_BROKERS } from "#core/log/format/resource.ts"
 import { type LogState, type TopicState } from "#core/log/state/log-state.ts"
 import { shellWord, truncate } from "#core/model/text/user-text.ts"
+import { decodeAcl } from "#core/security/rules/acl-codes.ts"
 import { type MirrorDocument } from "../document/mirror-document.ts"
 import { isIncluded } from "../document/topic-patterns.ts"
 import { mirrorLimits } from "../limits.ts"
@@ -38,6 +40,7 @@ import {
   type QuotaNotCarried,
   readSourceQuotas
 } from "../sync/mirror-quotas.ts"
+import { compareAcls } from "./compare-acls.ts"
 import { adoptedConfigs, compareBroker, compareFeatures } from "./compare-brokers.ts"
 import { type Difference } from "./difference-document.ts"
 import { differencesOf, type Occurrence, valueText } from "./difference.ts"
@@ -57,7 +60,7 @@ export interface Compared {
 type Occurrences = Effect.Effect<ReadonlyArray<Occurrence>, ClusterError>
 
 export const compareClusters = (compared: Compared): Effect.Effect<ReadonlyArray<Difference>, ClusterError> => {
-  const parts = [ofBrokers, ofFeatures, ofTopics, ofGroups, ofQuotas].map((part) => part(compared))
+  const parts = [ofBrokers, ofFeatures, ofTopics, ofGroups, ofQuotas, ofAcls].map((part) => part(compared))
   const comparing = Effect.all(parts, { concurrency: "unbounded" })
   return Effect.map(comparing, (found) => differencesOf(found.flat(), compared.document.accept))
 }
@@ -230,3 +233,16 @@ const uncopiedQuotaOf = ({ quotas }: MirrorDocument, left: QuotaNotCarried): Occ
   const affected = truncate(quotaEntityText(entity))
   return { kind: "quota", subject: name, description, affected, fix: isEnforceable ? fix : undefined }
 }
+
+const ofAcls = (compared: Compared): Occurrences =>
+  compared.document.acls === undefined
+    ? Effect.succeed([])
+    : orNotCompared(
+        { subject: "acls", affected: "all clients", permission: "Describe on the cluster" },
+        Effect.map(describeAcls(compared.source, mirrorLimits.mirrorQueryMs), (coded) =>
+          compareAcls(
+            coded.map(decodeAcl).filter((acl) => typeof acl !== "string"),
+            compared
+          )
+        )
+      )

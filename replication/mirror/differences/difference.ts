@@ -6,7 +6,7 @@ import { namesText } from "../mirrored-topic.ts"
 import { type Difference } from "./difference-document.ts"
 
 /** Mirror files contain the names, so they must not change. */
-const KINDS = ["broker", "topic", "group", "quota", "feature", "not-compared"] as const
+const KINDS = ["broker", "topic", "group", "quota", "acl", "feature", "not-compared"] as const
 
 export const isDifferenceName = (name: string): boolean =>
   KINDS.some((kind) => name.startsWith(`${kind}/`)) && !/\/\*?$|\.\*$/.test(name)

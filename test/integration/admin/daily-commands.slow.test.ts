@@ -226,7 +226,7 @@ it("adds, lists and removes exactly the ACLs that the flags name", async () => {
     ["add --allow-principal ann --operation Read --cluster", "write User:ann"],
     ["add --allow-principal User:ann --operation Read --topic acl.*", "would match nothing"],
     ["add --allow-principal User:ann --topic t", "give --operation"],
-    ["add --deny-principal User:ann --operation All --topic t --host 10.0.0.0/8", "single IP address"],
+    ["add --deny-principal User:ann --operation All --topic t --host kafka-1", "would match no client"],
     ["remove --allow-principal User:ann --producer --group g", "--producer applies to"],
     ["remove --allow-principal User:an", "no ACL matches"],
     ["remove --topic acl.a", "--confirm"]

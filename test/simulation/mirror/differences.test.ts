@@ -7,6 +7,7 @@ import { nameOfQuotaEntity } from "#core/config/client-quota.ts"
 import { changeConfigs } from "#core/log/change-configs.ts"
 import { ALL_BROKERS } from "#core/log/format/resource.ts"
 import { planText } from "../../../bin/commands/mirror/plan-text.ts"
+import { aclOf } from "../../samples/acls.ts"
 import { changeLimits } from "../../support/limits.ts"
 import { ScriptedMirror } from "./scripted-mirror.ts"
 
@@ -136,4 +137,25 @@ it("lists a quota that only this cluster has", () => {
   assert.match(added!.fixes[0]!, /^meridian quotas remove --user=ann producer_byte_rate$/)
   m.source.quotas = [[{ user: "ann" }, { producer_byte_rate: 100 }]]
   assert.isEmpty(m.apply().preview.differences!)
+})
+
+it("copies the ACLs that cannot apply, and blocks the promotion of their topics", () => {
+  const m = new ScriptedMirror({ mirrorOpenAccess: "old:write", hasAclMode: true })
+  for (const name of ["orders", "clicks", "views"]) m.topic(name)
+  m.source.acls = [
+    aclOf("Deny ann Write Topic ord+ batch.example.com"),
+    { ...aclOf("Deny ann Write Topic clicks"), principal: "Group:contractors" },
+    aclOf("Deny ann Write Topic views 10.0.0.0/8"),
+    aclOf("Allow excluded Write Topic views batch.example.com")
+  ]
+  const acls = { include: ["*"], exclude: ["User:excluded"] }
+  assert.include(m.apply({ acls }).preview.differences![0]!.description, 'Deny ACL for the host "batch.example.com"')
+  m.untilCopied()
+  m.until("the ACLs are copied", () => m.state.security.acls.rows.size === 3)
+  assert.deepEqual(
+    ["orders", "clicks", "views"].map((topic) => blocking(m, topic)),
+    [["acl/host"], ["acl/principal"], []]
+  )
+  m.apply({ acls, accept: ["acl/host"] })
+  assert.isEmpty(blocking(m, "orders"))
 })

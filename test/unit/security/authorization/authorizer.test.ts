@@ -24,12 +24,18 @@ import { aclOf, authorizerOf } from "../../../samples/acls.ts"
 import { scaled, testSeed } from "../../../support/random-runs.ts"
 import { type ChangeSecurity } from "#core/log/features/security/feature.ts"
 
-/** Each list is one address. */
+/** Each list is one address. `SUBNETS` has the subnets that contain it. */
 const ADDRESSES = [
   ["10.0.0.1", "::ffff:10.0.0.1", "0:0:0:0:0:ffff:a00:1"],
   ["::1", "0:0:0:0:0:0:0:1"],
   ["fe80::a%eth0", "FE80:0:0:0:0:0:0:A"]
 ]
+const SUBNETS = [
+  ["10.0.0.0/8", "10.0.0.0/31", "0.0.0.0/0"],
+  ["::/0", "::/127"],
+  ["::/0", "fe80::/10"]
+]
+const OTHER_HOSTS = ["10.0.0.2/31", "localhost", "", "10.0.0.1/33"]
 const NAMES = ["a", "ab", "abc", "b", "*"]
 
 interface Model {
@@ -47,8 +53,9 @@ const byAcls = (model: Model, asked: Operation, { resourceType, resourceName: na
       (acl.patternType === "Prefixed" ? name.startsWith(acl.resourceName) : [name, "*"].includes(acl.resourceName))
   )
   if (ofResource.length === 0) return model.allowsWithoutAcl
+  const hosts = [...model.spellings, ...SUBNETS[ADDRESSES.indexOf(model.spellings)]!, "*"]
   const own = ofResource.filter(
-    ({ principal, host }) => [model.principal, "User:*"].includes(principal) && [...model.spellings, "*"].includes(host)
+    ({ principal, host }) => [model.principal, "User:*"].includes(principal) && hosts.includes(host)
   )
   const has = (type: string, more: ReadonlyArray<string>) =>
     own.some(({ permissionType, operation }) => permissionType === type && [asked, "All", ...more].includes(operation))
@@ -95,7 +102,7 @@ describe("the authorizer", () => {
             ...anyResource(),
             patternType: pick(["Literal", "Prefixed"]),
             principal: pick(["User:ann", "User:bob", "User:*", "User:*", "Group:ann"]),
-            host: pick(["*", "*", pick(ADDRESSES.flat())]),
+            host: pick(["*", "*", pick(ADDRESSES.flat()), pick([...SUBNETS.flat(), ...OTHER_HOSTS])]),
             operation: pick([pick(OPERATIONS), pick(["All", "Write"] as const)]),
             permissionType: pick(["Allow", "Allow", "Deny"])
           }
@@ -129,6 +136,17 @@ describe("the authorizer", () => {
     const key = keyOf("User:ann", "10.0.0.1:1")
     assert.strictEqual(keyOf("User:ann", "10.0.0.2:2"), key)
     assert.notInclude([keyOf("User:bob", "10.0.0.1:1"), keyOf("User:ann", "::1:1")], key)
+  })
+
+  it("gives clients the same key only if the same subnets contain them", () => {
+    const authorizer = authorizerOf("enforce", ["Allow * All Topic * 10.0.0.0/8", "Deny * All Topic t 10.1.0.0/16"])
+    const keyOf = (host) =>
+      authorizer.accessOf({ principal: "User:ann", peer: `${host}:1`, clientId: null }, "Test").permissionsKey()
+    const hosts = ["10.0.0.1", "10.2.0.1", "10.1.0.1", "10.1.9.9", "11.0.0.1", "::1"]
+    const sharing = () => [...Map.groupBy(hosts, keyOf).values()].map(({ length }) => length)
+    assert.deepStrictEqual(sharing(), [2, 2, 2])
+    authorizer.policy.index.delete(aclKey(aclOf("Deny * All Topic t 10.1.0.0/16")))
+    assert.deepStrictEqual(sharing(), [4, 2])
   })
 
   it("keeps a bounded number of decisions, and audits a bounded part of a request", () => {
