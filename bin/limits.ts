@@ -121,6 +121,8 @@ export const programLimits = {
   httpHeaderBytesMax: 16 * KiB,
   httpRequestTimeoutMs: 10_000,
   httpKeepAliveMs: 30_000,
+  /** How often a client that sends its token in plaintext is logged, and how many such clients are remembered. */
+  httpPlaintextLog: { pauseMs: 600_000, keysMax: 100 },
   /**
    * The maximum number and total size of the log lines that are queued for standard error. Further lines are dropped
    * and counted.

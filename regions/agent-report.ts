@@ -97,6 +97,7 @@ export const AgentReport = Schema.Struct({
   clientPort: Schema.optionalKey(Count),
   /** The host and port of the status page. */
   httpAddress: Schema.optional(Schema.String),
+  needsHttps: Schema.optional(Schema.Boolean),
   upForMs: Count,
   notReady: Schema.Array(Schema.String),
   /** Other problems that operators should know about. */

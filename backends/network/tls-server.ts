@@ -60,10 +60,8 @@ export const makeHandshake =
     // Health checks connect and then disconnect without sending anything, which is not an error.
     const onGone = (): void => done({ problem: undefined })
     socket.once("close", onGone)
-    socket.once("data", (first: Buffer) => {
-      // The bytes are put back. A TLS socket first reads the bytes that are buffered in the underlying socket.
-      socket.pause().unshift(first)
-      if (first[0] !== HANDSHAKE_RECORD) {
+    onFirstBytes(socket, (isTls) => {
+      if (!isTls) {
         socket.off("close", onGone)
         return done(settings.allowsPlaintext === true ? makeAcceptedTransport(socket) : { problem: NO_TLS })
       }
@@ -73,8 +71,17 @@ export const makeHandshake =
         negotiate(socket, settings, done)
       })
     })
-    socket.resume()
   }
+
+/** Reports whether the client starts with TLS. The socket is then paused, and all its bytes are still unread. */
+export const onFirstBytes = (socket: Socket, done: (isTls: boolean) => void): void => {
+  socket.once("data", (first: Buffer) => {
+    // The bytes are put back. A TLS socket first reads the bytes that are buffered in the underlying socket.
+    socket.pause().unshift(first)
+    done(first[0] === HANDSHAKE_RECORD)
+  })
+  socket.resume()
+}
 
 const negotiate = (socket: Socket, { identity, clientAuth, sharedKey }: ServerTls, done: Done): void => {
   const options: tls.TLSSocketOptions & Pick<ServerOpts, "highWaterMark"> = {

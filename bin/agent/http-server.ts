@@ -17,19 +17,26 @@
  * their status code, but no reasons, because the health checks of many load balancers cannot send a header. A
  * port on loopback that has no token treats a request for a foreign host name in the same way.
  *
+ * Beyond loopback, the token counts only over TLS, on the same port. In plaintext, the probes respond as they do without
+ * the token, and no other route asks for it.
+ *
  * All routes except /status and /docs/ respond from memory, so probes are fast even while the database or a bucket hangs.
  * bin/limits.ts limits connections, header sizes and request times. The server never reads a request body.
  */
 import { createServer, type IncomingMessage, type RequestListener, type Server, type ServerResponse } from "node:http"
-import { type AddressInfo, isIP, type Socket } from "node:net"
+import { type AddressInfo, isIP } from "node:net"
+import { TLSSocket } from "node:tls"
 import { hash, timingSafeEqual } from "node:crypto"
 import { Cause, Effect, FiberSet, type Scope } from "effect"
 import { listenErrorOf } from "#backends/network/listen-error.ts"
-import { type ListenError } from "#core/ports/network.ts"
-import { canonicalHost } from "#core/model/host.ts"
+import { type ListenError, type TlsIdentity } from "#core/ports/network.ts"
+import { canonicalHost, isLoopback } from "#core/model/host.ts"
+import { logEvent } from "#core/telemetry/log-events.ts"
+import { LogLimiter } from "#core/telemetry/log-limiter.ts"
 import { escapeInvisible } from "#core/model/text/user-text.ts"
 import { programLimits } from "../limits.ts"
 import { type ClusterStatus } from "#reports/status/cluster-status.ts"
+import { acceptConnections } from "./http-connections.ts"
 import { readManual } from "./manual.ts"
 import { statusPage, type WebFile } from "./status-page.ts"
 
@@ -61,6 +68,10 @@ interface HttpOptions {
    * function returns undefined, so is every name.
    */
   readonly hostNames?: () => ReadonlyArray<string> | undefined
+  /** Returns the current certificate. Without one, the port serves only plaintext. */
+  readonly identity?: () => TlsIdentity | undefined
+  /** Whether clients beyond loopback need TLS for more than the probes. */
+  readonly needsTls?: () => boolean
   readonly serveMetrics: RequestListener
   /** If this option is omitted, the status is always undefined. */
   readonly status?: ReadStatus
@@ -69,6 +80,7 @@ interface HttpOptions {
 interface ServerContext extends HttpOptions {
   /** Runs an effect in the background. The effect is interrupted when the scope closes. */
   readonly run: (effect: Effect.Effect<void>) => void
+  readonly plaintextLog: LogLimiter
 }
 
 /** Listens until the scope closes, and returns the port. */
@@ -76,11 +88,17 @@ export const listen = Effect.fnUntraced(function* (
   options: HttpOptions
 ): Effect.fn.Return<number, ListenError, Scope.Scope> {
   const run = yield* FiberSet.makeRuntime<never, void, never>()
-  const server = yield* Effect.acquireRelease(open({ ...options, run }), close)
+  const plaintextLog = new LogLimiter(programLimits.httpPlaintextLog)
+  const { server } = yield* Effect.acquireRelease(open({ ...options, run, plaintextLog }), close)
   return (server.address() as AddressInfo).port
 })
 
-const open = (options: ServerContext): Effect.Effect<Server, ListenError> =>
+interface OpenServer {
+  readonly server: Server
+  readonly closeConnections: () => void
+}
+
+const open = (options: ServerContext): Effect.Effect<OpenServer, ListenError> =>
   Effect.callback((resume) => {
     const server = createServer(
       {
@@ -91,15 +109,15 @@ const open = (options: ServerContext): Effect.Effect<Server, ListenError> =>
       },
       (request, response) => respond(options, request, response)
     )
-    limitConnections(server, programLimits.httpConnectionsMax)
+    const closeConnections = acceptConnections(server, () => options.identity?.())
     server.once("error", (cause) => resume(Effect.fail(listenErrorOf(options, cause))))
-    server.listen(options.port, options.host, () => resume(Effect.succeed(server)))
+    server.listen(options.port, options.host, () => resume(Effect.succeed({ server, closeConnections })))
   })
 
-const close = (server: Server): Effect.Effect<void> =>
+const close = ({ server, closeConnections }: OpenServer): Effect.Effect<void> =>
   Effect.callback<void>((resume) => {
     server.close(() => resume(Effect.void))
-    server.closeAllConnections()
+    closeConnections()
   })
 
 const respond = (options: ServerContext, request: IncomingMessage, response: ServerResponse): void => {
@@ -109,18 +127,22 @@ const respond = (options: ServerContext, request: IncomingMessage, response: Ser
     response.setHeader("allow", "GET, HEAD")
     return sendJson(response, 405, { status: "method not allowed" })
   }
-  const [tokens, { authorization, host }] = [options.tokens?.(), request.headers]
+  const { socket, headers } = request
+  const { authorization, host } = headers
+  if (options.needsTls?.() === true && !(socket instanceof TLSSocket) && !isLoopback(socket.remoteAddress ?? "")) {
+    if (authorization !== undefined) logPlaintext(options, canonicalHost(socket.remoteAddress ?? ""))
+    return PROBES.has(path) ? sendBareProbe(response, options, path) : sendTlsRequired(request, response)
+  }
+  const tokens = options.tokens?.()
   const isAdmitted = tokens === undefined ? isOwnHost(host, options.hostNames?.()) : hasToken(authorization, tokens)
-  if (!isAdmitted && path !== "/live") {
-    if (path === "/started") return sendStarted(response, options, [])
-    if (tokens === undefined && path !== "/ready") return sendForeignHost(response)
-    if (tokens !== undefined && (path !== "/ready" || authorization !== undefined)) return sendUnauthorized(response)
-    const isReady = options.notReady().length === 0
-    return sendJson(response, isReady ? 200 : 503, { status: isReady ? "ready" : "not ready" })
+  if (!isAdmitted) {
+    const hasWrongToken = tokens !== undefined && authorization !== undefined
+    if (PROBES.has(path) && !(hasWrongToken && path === "/ready")) return sendBareProbe(response, options, path)
+    return tokens === undefined ? sendForeignHost(response) : sendUnauthorized(response)
   }
   switch (path) {
     case "/live":
-      return sendJson(response, 200, { status: "live" })
+      return sendBareProbe(response, options, path)
     case "/started":
       return sendStarted(response, options, options.notReady())
     case "/ready": {
@@ -142,6 +164,33 @@ const respond = (options: ServerContext, request: IncomingMessage, response: Ser
 }
 
 const PATHS = ["/", "/live", "/started", "/ready", "/metrics", "/status", "/docs/README.md"]
+
+const PROBES = new Set(["/live", "/started", "/ready"])
+
+/** Responds to a probe with its status code, but without reasons. */
+const sendBareProbe = (response: ServerResponse, options: ServerContext, path: string): void => {
+  if (path === "/live") return sendJson(response, 200, { status: "live" })
+  if (path === "/started") return sendStarted(response, options, [])
+  const isReady = options.notReady().length === 0
+  sendJson(response, isReady ? 200 : 503, { status: isReady ? "ready" : "not ready" })
+}
+
+/**
+ * Redirects a browser before it prompts for the token. A client that has already sent credentials is refused, because it
+ * would follow the redirect unnoticed, and expose them again with every request.
+ */
+const sendTlsRequired = ({ headers, url = "" }: IncomingMessage, response: ServerResponse): void => {
+  const reasons = ["this route needs TLS: use https:// with the same port, or set allow.plaintext.http"]
+  const isRedirected = headers.authorization === undefined && headers.host !== undefined && url.startsWith("/")
+  const location = isRedirected ? URL.parse(`https://${headers.host}${url}`)?.href : undefined
+  const redirect = location === undefined ? {} : { location }
+  sendJson(response, location ? 307 : 403, { status: "TLS required", reasons }, { ...redirect, ...NO_KEEP_ALIVE })
+}
+
+const logPlaintext = ({ run, plaintextLog }: ServerContext, host: string): void => {
+  const skipped = plaintextLog.admit(host, performance.now())
+  if (skipped !== undefined) run(logEvent("http.plaintext_refused", { host, ...skipped }))
+}
 
 const sendStarted = (response: ServerResponse, { hasStarted }: ServerContext, reasons: ReadonlyArray<string>): void =>
   hasStarted?.() === false
@@ -209,39 +258,6 @@ const NO_KEEP_ALIVE = { connection: "close" }
 const sendJson = (response: ServerResponse, status: number, body: unknown, headers = {}): void => {
   response.writeHead(status, { "content-type": "application/json", "cache-control": "no-store", ...headers })
   response.end(`${escapeInvisible(JSON.stringify(body))}\n`)
-}
-
-/**
- * Limits the number of connections to the HTTP port. At the limit, the server closes an old connection for each new
- * one. If it refused new connections instead, anybody could block the health probes by opening connections that send
- * nothing.
- *
- * A connection is busy from the end of a request's headers to the end of the response, and idle otherwise. The server
- * closes the oldest idle connection, or the oldest busy one if more connections are busy than idle. So a flood of idle
- * connections does not interrupt a slow metrics scrape. And clients that never read their responses do not displace a
- * probe that has just connected.
- */
-const limitConnections = (server: Server, connectionsMax: number): void => {
-  // Both sets keep the order of insertion.
-  const idle = new Set<Socket>()
-  const busy = new Set<Socket>()
-  const forget = (socket: Socket): boolean => idle.delete(socket) || busy.delete(socket)
-  const move = (socket: Socket, to: Set<Socket>): void => {
-    if (forget(socket)) to.add(socket)
-  }
-  server.on("connection", (socket) => {
-    if (idle.size + busy.size >= connectionsMax) {
-      const oldest = (idle.size >= busy.size ? idle : busy).values().next().value!
-      forget(oldest)
-      oldest.destroy()
-    }
-    idle.add(socket)
-    socket.once("close", () => forget(socket))
-  })
-  server.prependListener("request", ({ socket }, response) => {
-    move(socket, busy)
-    response.once("close", () => move(socket, idle))
-  })
 }
 
 const CHALLENGES = ['Basic realm="Meridian"', 'Bearer realm="Meridian"']

@@ -4,6 +4,7 @@
  */
 import { type RequestListener } from "node:http"
 import { Effect } from "effect"
+import { type TlsIdentity } from "#core/ports/network.ts"
 import { type ReadStatus } from "./http-server.ts"
 
 const STARTING = "the agent is starting"
@@ -27,6 +28,10 @@ export class HttpState {
    * agent has read the new ones.
    */
   tokens: () => ReadonlyArray<string> | undefined = () => undefined
+  /** Returns the certificate of the HTTP port. During a restart, the old one applies until the agent has read the new one. */
+  identity: (() => TlsIdentity) | undefined
+  /** See `HttpOptions`. */
+  needsTls = false
   /** The host names under which the HTTP port responds without a token (see `HttpOptions`). */
   hostNames: ReadonlyArray<string> | undefined
   /** The `formDigest` of the topology with which the agent last started. */

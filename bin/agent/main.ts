@@ -13,6 +13,7 @@ import { Effect, type Scope } from "effect"
 import { layer as loggerLayer } from "#core/telemetry/log.ts"
 import { Tracing } from "#core/telemetry/tracing.ts"
 import { type TopologyFile } from "#regions/topology/change.ts"
+import { needsHttpTls } from "#regions/topology/exposure.ts"
 import { agentPlace } from "#regions/topology/topology.ts"
 import { checkCredentials } from "../security/agent-credentials.ts"
 import { loadCertificate } from "../security/certificate-files.ts"
@@ -99,6 +100,7 @@ const keepRunning = Effect.fnUntraced(function* (
   // Reject all tokens until the configured one has been read.
   if (first.topology.security.httpToken !== undefined) http.tokens = () => []
   http.hostNames = httpHostNames(first)
+  http.needsTls = needsHttpTls(first.topology)
   const httpPort = yield* HttpServer.listen({
     host: httpListenHost(flags),
     port: flags.httpPort,
@@ -109,6 +111,8 @@ const keepRunning = Effect.fnUntraced(function* (
     status: http.status,
     tokens: () => http.tokens(),
     hostNames: () => http.hostNames,
+    identity: () => http.identity?.(),
+    needsTls: () => http.needsTls,
     serveMetrics: http.serveMetrics
   }).pipe(Effect.mapError((error) => listenFailure(error, portFlag(flags, "--http-port"))))
   const restartTurns = new RestartTurns()

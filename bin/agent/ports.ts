@@ -44,11 +44,16 @@ export const peerListenHost = ({ peerHost, host }: HostFlags): string => peerHos
 /** Returns the address that the HTTP port listens on. */
 export const httpListenHost = ({ httpHost, host }: HostFlags): string => httpHost ?? host
 
-/** Returns the address under which a browser reaches the HTTP port, unless other machines reach only the other ports. */
-export const httpAddressOf = (flags: HostFlags): string | undefined => {
+/** Returns the host under which a browser reaches the HTTP port, unless other machines reach only the other ports. */
+export const httpHostOf = (flags: HostFlags): string | undefined => {
   const [listening, own] = [httpListenHost(flags), flags.advertisedPeerHost ?? advertisedHost(flags)]
   if (isLoopback(listening) && !isLoopback(own)) return undefined
-  return addressText({ host: isEverywhere(listening) ? own : listening, port: flags.httpPort })
+  return isEverywhere(listening) ? own : listening
+}
+
+export const httpAddressOf = (flags: HostFlags): string | undefined => {
+  const host = httpHostOf(flags)
+  return host && addressText({ host, port: flags.httpPort })
 }
 
 /**

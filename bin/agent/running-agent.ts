@@ -25,6 +25,7 @@ import { Tracing } from "#core/telemetry/tracing.ts"
 import { type OldAgentsRunning } from "#core/log/migrate/migration.ts"
 import { type NameTaken } from "#regions/agent-name.ts"
 import * as Membership from "#regions/membership.ts"
+import { needsHttps, needsHttpTls } from "#regions/topology/exposure.ts"
 import { formDigest } from "#regions/topology/form.ts"
 import { ignoredAcls, topologyWarnings } from "#regions/topology/warnings.ts"
 import { type Topology } from "#regions/topology/topology.ts"
@@ -53,7 +54,14 @@ import { logLifecycle } from "./lifecycle-log.ts"
 import { type LogWriter } from "./log-writer.ts"
 import { mirrorAdapters } from "./source-security.ts"
 import { observeAgent } from "./metrics.ts"
-import { advertisedHost, explainListenError, httpAddressOf, httpHostNames, peerListenHost } from "./ports.ts"
+import {
+  advertisedHost,
+  explainListenError,
+  httpAddressOf,
+  httpHostNames,
+  httpHostOf,
+  peerListenHost
+} from "./ports.ts"
 import { observeCost } from "#reports/cost/metrics.ts"
 import { QuorumStatus } from "#replication/quorum/quorum.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
@@ -100,11 +108,13 @@ const NAME_LOST =
 /** Runs until interrupted. */
 export const runAgent = (plan: AgentPlan, process: AgentProcess): Effect.Effect<never, CommandFailed> =>
   Effect.gen(function* () {
-    const certificate = yield* watchListenerCertificate(plan, dnsReverseLookup)
+    const certificate = yield* watchListenerCertificate(plan, dnsReverseLookup, httpHostOf(plan))
     const tokens = yield* watchBearerTokens(plan.topology.settings)
     const credentials = yield* watchCredentials(plan.topology.security)
     process.http.tokens = credentials.httpTokens
     process.http.hostNames = httpHostNames(plan)
+    process.http.identity = certificate?.identity
+    process.http.needsTls = needsHttpTls(plan.topology)
     yield* configureBufferPool(plan.topology.settings)
     return yield* agent({ ...plan, ...process, certificate, tokens, credentials })
   }).pipe(Effect.scoped, Effect.provide(threadsLayer(plan.topology.settings)))
@@ -196,6 +206,7 @@ const processFactsOf = (
 ): ProcessFacts => ({
   version: options.version,
   httpAddress: httpAddressOf(options),
+  needsHttps: needsHttps(options.topology, httpHostOf(options)),
   uptimeMs: () => process.uptime() * 1_000,
   database,
   warnings: ({ security }) => ({

@@ -28,8 +28,8 @@ export interface PemFiles {
   readonly keyPassword: string | undefined
   /** It is defined only if the certificate and key belong to an issuer. */
   readonly issuing: Pick<Issuer, "hosts" | "issue"> | undefined
-  /** Reverse DNS names, which an issuer adds unless it has name constraints. */
-  readonly reverseNames: ReadonlyArray<string>
+  /** Reverse DNS names and the host of the HTTP port, which an issuer adds unless it has name constraints. */
+  readonly optionalNames: ReadonlyArray<string>
 }
 
 export interface CheckedCertificate {
@@ -61,7 +61,7 @@ export const checkCertificate = (files: PemFiles, nowMs: number): Result.Result<
         `${files.key.name} is not the key of the certificate ${nameOf(given[0]!)}: give the key that the certificate was issued for`
       )
     }
-    const issuer = issuing && withReverseNames({ ...issuing, path: pathOf(own, byExpiry(given)), key }, files)
+    const issuer = issuing && withOptionalNames({ ...issuing, path: pathOf(own, byExpiry(given)), key }, files)
     const problem = issuer && issuerProblem(issuer)
     if (problem !== undefined) return yield* Result.fail(`${files.certificate.name}: ${nameOf(own)} ${problem}`)
     const chain = issuer?.path ?? given
@@ -131,11 +131,13 @@ export const nameOf = ({ subject }: X509Certificate): string =>
   `"${((subject as string | undefined) ?? "").split("\n").toReversed().join(",")}"`
 
 /**
- * The reverse DNS names are omitted if a CA has name constraints, because one name outside those constraints would make
+ * The optional names are omitted if a CA has name constraints, because one name outside those constraints would make
  * every client reject the certificate.
  */
-const withReverseNames = (issuer: Issuer, { reverseNames }: PemFiles): Issuer =>
-  issuer.path.some(hasNameConstraints) ? issuer : { ...issuer, hosts: [...new Set([...issuer.hosts, ...reverseNames])] }
+const withOptionalNames = (issuer: Issuer, { optionalNames }: PemFiles): Issuer =>
+  issuer.path.some(hasNameConstraints)
+    ? issuer
+    : { ...issuer, hosts: [...new Set([...issuer.hosts, ...optionalNames])] }
 
 const expiryText = ({ name }: PemFile, certificate: X509Certificate, nowMs: number): string => {
   const { validToDate } = certificate

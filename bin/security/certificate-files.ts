@@ -29,9 +29,9 @@ export const loadCertificate = Effect.fnUntraced(
   function* (
     files: TlsFiles,
     advertised: ReadonlyArray<string> = [],
-    reverseNames: ReadonlyArray<string> = []
+    optionalNames: ReadonlyArray<string> = []
   ): Effect.fn.Return<CheckedCertificate, string> {
-    const read = yield* Effect.timeoutOrElse(readPemFiles(files, advertised, reverseNames), {
+    const read = yield* Effect.timeoutOrElse(readPemFiles(files, advertised, optionalNames), {
       duration: programLimits.secretReadMs,
       orElse: () =>
         Effect.fail(`${files.field}: a file cannot be read within ${programLimits.secretReadMs} ms: check its disk`)
@@ -48,7 +48,7 @@ export const loadCertificate = Effect.fnUntraced(
 export const readPemFiles = Effect.fnUntraced(function* (
   files: TlsFiles,
   advertised: ReadonlyArray<string>,
-  reverseNames: ReadonlyArray<string>
+  optionalNames: ReadonlyArray<string>
 ): Effect.fn.Return<PemFiles, string> {
   const { directory, ca, keyPassword, issuesFor } = files
   const place = (name: string, written: string) => ({ field: `${files.field}.${name}`, written, directory })
@@ -65,7 +65,7 @@ export const readPemFiles = Effect.fnUntraced(function* (
       hosts: [...new Set([...advertised, ...hosts].map((host) => host.replace(/\.$/, "")))],
       issue: (yield* Effect.promise(() => import("./certificate-authority.ts"))).issueCertificate
     },
-    reverseNames
+    optionalNames
   }
 })
 
@@ -77,7 +77,7 @@ const readHost = (place: Place): Effect.Effect<string, string> =>
     return problem === undefined ? Effect.succeed(host) : Effect.fail(`${place.field}: ${place.written} ${problem}`)
   })
 
-const readPem = Effect.fnUntraced(function* (place: Place): Effect.fn.Return<PemFile, string> {
+export const readPem = Effect.fnUntraced(function* (place: Place): Effect.fn.Return<PemFile, string> {
   const text = yield* resolveText(place)
   const path = resolve(place.directory, text)
   // Messages show the reference instead of its value, because the variable may contain the private key itself.

@@ -18,7 +18,7 @@ import { hasTls } from "#core/model/security-protocol.ts"
 import { type EventName, logEvent } from "#core/telemetry/log-events.ts"
 import { LogLimiter } from "#core/telemetry/log-limiter.ts"
 import { observeAll } from "#core/telemetry/metrics.ts"
-import { type TlsFiles } from "#regions/topology/security.ts"
+import { hostNameProblem, type TlsFiles } from "#regions/topology/security.ts"
 import { type AgentPlan } from "../agent/agent-plan.ts"
 import { programLimits } from "../limits.ts"
 import { type CommandFailed, invalid } from "../process/command-failed.ts"
@@ -45,12 +45,12 @@ const lastInUse = new WeakMap<TlsFiles, CheckedCertificate>()
 export const watchCertificate = Effect.fnUntraced(function* (
   files: TlsFiles,
   hosts: ReadonlyArray<string> = [],
-  { problemOf = () => undefined, reverseNames = () => [] }: Pick<WatchOptions, "problemOf" | "reverseNames"> = {}
+  { problemOf = () => undefined, optionalNames = () => [] }: Pick<WatchOptions, "problemOf" | "optionalNames"> = {}
 ): Effect.fn.Return<CertificateWatch, CommandFailed, Scope.Scope> {
-  const first = lastInUse.get(files) ?? (yield* loadCertificate(files, hosts, reverseNames()))
+  const first = lastInUse.get(files) ?? (yield* loadCertificate(files, hosts, optionalNames()))
   const problem = problemOf(first)
   if (problem !== undefined) return yield* invalid(problem)
-  const watch = new CertificateWatch({ files, hosts, problemOf, reverseNames, first, clock: yield* Clock.Clock })
+  const watch = new CertificateWatch({ files, hosts, problemOf, optionalNames, first, clock: yield* Clock.Clock })
   for (const why of hosts.flatMap((host) => hostProblem(first, host) ?? [])) {
     yield* logEvent("certificate.host_mismatch", { why })
   }
@@ -62,10 +62,11 @@ export const watchCertificate = Effect.fnUntraced(function* (
   return watch
 })
 
-/** Watches the certificate of an agent's TLS listeners, if the topology has one. */
+/** Watches the certificate of an agent's TLS listeners and its HTTP port, if the topology has one. */
 export const watchListenerCertificate = Effect.fnUntraced(function* (
   { topology, listeners }: Pick<AgentPlan, "topology" | "listeners">,
-  lookup: ReverseLookup
+  lookup: ReverseLookup,
+  httpHost?: string
 ): Effect.fn.Return<CertificateWatch | undefined, CommandFailed, Scope.Scope> {
   const { tls } = topology.security
   if (tls === undefined) return undefined
@@ -73,7 +74,8 @@ export const watchListenerCertificate = Effect.fnUntraced(function* (
   const hosts = [...new Set(secured.map(({ advertised }) => advertised.host))]
   const regions = topology.regions.map(({ name }) => name)
   const reverseNames = yield* watchReverseNames(tls.issuesFor === undefined ? [] : hosts, regions, lookup)
-  return yield* watchCertificate(tls, hosts, { reverseNames })
+  const forHttp = httpHost === undefined || hostNameProblem(httpHost) !== undefined ? [] : [httpHost]
+  return yield* watchCertificate(tls, hosts, { optionalNames: () => [...reverseNames(), ...forHttp] })
 })
 
 interface WatchOptions {
@@ -81,8 +83,8 @@ interface WatchOptions {
   readonly hosts: ReadonlyArray<string>
   /** An additional check that every certificate must pass. */
   readonly problemOf?: (certificate: CheckedCertificate) => string | undefined
-  /** The current reverse DNS names of `hosts`. When they change, an issuer issues a new certificate. */
-  readonly reverseNames?: () => ReadonlyArray<string>
+  /** The current optional names (see `PemFiles`). When they change, an issuer issues a new certificate. */
+  readonly optionalNames?: () => ReadonlyArray<string>
   readonly first: CheckedCertificate
   readonly clock: Clock.Clock
 }
@@ -132,8 +134,8 @@ export class CertificateWatch {
 
   /** Reads the files once. */
   readonly check: Effect.Effect<void> = Effect.gen({ self: this }, function* () {
-    const { hosts, reverseNames } = this.#options
-    const read = yield* Effect.result(readPemFiles(this.#options.files, hosts, reverseNames?.() ?? []))
+    const { hosts, optionalNames } = this.#options
+    const read = yield* Effect.result(readPemFiles(this.#options.files, hosts, optionalNames?.() ?? []))
     if (isDeepStrictEqual(Result.merge(read), Result.merge(this.#lastRead))) yield* this.#takeCandidate()
     else {
       this.#lastRead = read

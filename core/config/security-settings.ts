@@ -143,6 +143,13 @@ export const ACCESS_SETTINGS = {
     doc:
       "Whether an HTTP port without a token shows the status and the metrics to anyone: on any address, under any " +
       "host name, and even if ACLs are enforced."
+  }),
+  allowsPlaintextHttp: boolean({
+    name: "allow.plaintext.http",
+    defaultValue: false,
+    doc:
+      "Whether an HTTP port with a token also serves the status and the metrics without TLS to other machines. " +
+      "Anyone on the network can then read the token."
   })
 } as const satisfies Record<string, Setting>
 

@@ -1,9 +1,10 @@
 /**
  * Decides whether an agent may open its Kafka listeners and its HTTP port on the given addresses [pure].
  *
- * A port without authentication stays on loopback, and ACLs also cover the names that the HTTP port shows, unless a
- * setting says otherwise. An agent that would break one of these rules does not start. If it closed the port instead, an
- * upgrade or a changed topology would cut off clients and metrics collectors without notice.
+ * A port without authentication stays on loopback, ACLs also cover the names that the HTTP port shows, and the HTTP
+ * token needs TLS beyond loopback, unless a setting says otherwise. An agent that would break one of these rules does
+ * not start. If it closed the port instead, an upgrade or a changed topology would cut off clients and metrics
+ * collectors without notice.
  */
 import { aclModeMissingText, lacksAclMode } from "#core/security/authorization/stated-mode.ts"
 import { ACCESS_SETTINGS } from "#core/config/security-settings.ts"
@@ -16,6 +17,7 @@ type Exposed = Pick<Topology, "listeners" | "security" | "settings">
 
 const REMOTE_CLIENTS = ACCESS_SETTINGS.allowsRemoteAnonymous.name
 const ANONYMOUS_HTTP = ACCESS_SETTINGS.allowsAnonymousHttp.name
+const PLAINTEXT_HTTP = ACCESS_SETTINGS.allowsPlaintextHttp.name
 
 /** Names a listener that accepts clients without authentication. Guest listeners have the protocols of the others. */
 export const anonymousListener = ({ listeners, settings }: Exposed): string | undefined => {
@@ -50,6 +52,21 @@ export const httpExposure = (topology: Exposed, host: string): string | undefine
   return `the HTTP port would show the names of topics and groups to anyone on ${host}: ${token}, or start the agent with --http-host 127.0.0.1, or ${allow}`
 }
 
+/** Whether the routes that need the HTTP token also need TLS, for clients beyond loopback. */
+export const needsHttpTls = ({ security, settings }: Omit<Exposed, "listeners">): boolean =>
+  security.httpToken !== undefined && !settings.allowsPlaintextHttp
+
+/** Whether the URL of the HTTP port at `host` must start with https://. */
+export const needsHttps = (topology: Omit<Exposed, "listeners">, host: string | undefined): boolean =>
+  host !== undefined && !isLoopback(host) && needsHttpTls(topology)
+
+/** Returns the reason why the HTTP port must not accept its token on `host`. */
+export const tokenExposure = (topology: Exposed, host: string): string | undefined =>
+  needsHttps(topology, host) && topology.security.tls === undefined
+    ? `the HTTP port has no certificate, so its token and the status would be sent in plaintext on ${host}: add ` +
+      `security.tls, or start the agent with --http-host 127.0.0.1, or ${settingAdvice(PLAINTEXT_HTTP, true)}`
+    : undefined
+
 /**
  * Returns all reasons at once. Without ACLs, the statement that admits anonymous clients also opens the HTTP port, so
  * one reason is enough.
@@ -58,7 +75,8 @@ export const exposureProblem = (topology: Exposed, host: string, httpHost: strin
   // Kafka enables ACLs with `authorizer.class.name`, so settings that were copied from Kafka lack `acl.mode`.
   if (lacksAclMode(topology.settings) && topology.settings.superUsers !== "")
     return aclModeMissingText("super.users is")
-  const [kafka, http] = [kafkaExposure(topology, host), httpExposure(topology, httpHost)]
+  const kafka = kafkaExposure(topology, host)
+  const http = httpExposure(topology, httpHost) ?? tokenExposure(topology, httpHost)
   return kafka !== undefined && http !== undefined && topology.settings.aclMode === "enforce"
     ? `${kafka}. Also, ${http}`
     : (kafka ?? http)

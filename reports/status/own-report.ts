@@ -54,6 +54,8 @@ export interface ProcessFacts {
   readonly warnings: (state: CommitLog["Service"]["state"]) => Notes
   /** See `AgentReport`. */
   readonly httpAddress?: string | undefined
+  /** Whether the page at that address needs TLS. */
+  readonly needsHttps?: boolean | undefined
 }
 
 export interface StatusParts {
@@ -113,6 +115,7 @@ export const makeOwnReport = Effect.fnUntraced(function* (parts: OwnReportParts)
       version: process.version,
       clientPort: parts.clientPort,
       httpAddress: process.httpAddress,
+      needsHttps: process.needsHttps,
       upForMs: Math.round(process.uptimeMs()),
       notReady: parts.notReady(),
       notes: Object.values(notes).flat(),

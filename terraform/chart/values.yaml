@@ -107,6 +107,8 @@ serviceMonitor:
   interval: 30s
   # { secret: orders, key: http-token }
   token: {}
+  # { ca: { secret: { name: orders-ca, key: ca.crt } }, serverName: kafka.example.com }
+  tlsConfig: {}
 prometheusRule:
   enabled: false
   labels: {}

@@ -16,16 +16,13 @@ import { wholeBillOf } from "#reports/cost/bill/whole-bill.ts"
 import { measureByPlacement, planByPlacement } from "#reports/cost/by-placement.ts"
 import { type CostOptions } from "#reports/cost/estimate.ts"
 import { LIST_PRICES, parsePrices, type PriceTable } from "#reports/cost/prices.ts"
-import { causeText } from "#core/model/text/cause-text.ts"
 import { type OrProblem } from "#core/model/problem.ts"
-import { computeLoad, type Measured, parseSamples, type Reading } from "#reports/cost/measured-load.ts"
-import { programLimits } from "../../limits.ts"
-import { type CommandFailed, failed, invalid } from "../../process/command-failed.ts"
+import { invalid } from "../../process/command-failed.ts"
 import { readTextFile } from "../../process/files.ts"
 import { readTopologyOfBuckets } from "../../process/topology-file.ts"
 import { type TopologySource } from "../../process/topology-source.ts"
-import { readSecrets } from "../../security/agent-credentials.ts"
 import { report } from "../shared/output.ts"
+import { measureAgents } from "./agent-metrics.ts"
 import { type Bills, billsJson, billsText, jsonReport, textReport } from "./report.ts"
 
 export interface CostFlags extends CostOptions, BillOptions {
@@ -133,11 +130,11 @@ const measuredReport = Effect.fnUntraced(function* (flags: CostFlags, topology: 
         "--produce-mib-per-second to plan it"
     )
   }
-  const urls = parseAddresses(written)
-  if (typeof urls === "string") return yield* invalid(`--from ${urls}`)
-  const { httpToken } = topology.security
-  const [token] = httpToken === undefined ? [] : yield* readSecrets(httpToken)
-  return measureByPlacement(yield* measure(urls, flags.seconds, token), { options: flags, topology, prices })
+  return measureByPlacement(yield* measureAgents(written, flags.seconds, topology), {
+    options: flags,
+    topology,
+    prices
+  })
 })
 
 const readPrices = Effect.fnUntraced(function* (file: string | undefined) {
@@ -151,62 +148,3 @@ const readPrices = Effect.fnUntraced(function* (file: string | undefined) {
   if (problems.length === 0) return { prices: table as PriceTable, services }
   return yield* invalid(`--prices ${file}: ${problems.map(problemText).join("; ")}`)
 })
-
-/** Returns the /metrics URLs for the value of `--from`, or an error message. */
-export const parseAddresses = (written: string): OrProblem<ReadonlyArray<string>> => {
-  const parts = written.split(",").map((part) => part.trim())
-  if (parts.length > programLimits.costAgentsMax) return `has more than ${programLimits.costAgentsMax} addresses`
-  const urls = parts.map((part) => {
-    const url = URL.parse(/^https?:\/\//.test(part) ? part : `http://${part}`)
-    if (part === "" || url === null || url.hostname === "") return undefined
-    if (url.pathname === "/") url.pathname = "/metrics"
-    return url.href
-  })
-  const wrong = parts[urls.indexOf(undefined)]
-  if (wrong !== undefined)
-    return `${JSON.stringify(wrong)} is not an address: write http://host:8080, and separate several with commas`
-  if (new Set(urls).size < urls.length) return "has a duplicate address, whose load would be counted twice"
-  return urls.filter((url) => url !== undefined)
-}
-
-/** Reads the /metrics of running agents. It needs no metrics database, so it works on any cluster. */
-export const measure = Effect.fnUntraced(function* (
-  urls: ReadonlyArray<string>,
-  seconds: number,
-  token?: string
-): Effect.fn.Return<Measured, CommandFailed> {
-  const readAll = Effect.forEach(urls, (url) => readMetrics(url, token), { concurrency: 16 })
-  const before = yield* readAll
-  yield* Effect.sleep(seconds * 1_000)
-  const after = yield* readAll
-  const measured = computeLoad(before, after)
-  return typeof measured === "string" ? yield* failed(measured) : measured
-})
-
-const readMetrics = (url: string, token: string | undefined): Effect.Effect<Reading, CommandFailed> =>
-  Effect.tryPromise({
-    try: async () => {
-      const headers = token === undefined ? {} : { authorization: `Bearer ${token}` }
-      const response = await fetch(url, { headers, signal: AbortSignal.timeout(programLimits.costRequestMs) })
-      if (response.status === 401) throw new Error("it requires a token that is not in security.http.token of --config")
-      if (!response.ok) throw new Error(`it responds with status ${response.status}`)
-      return { url, atMs: performance.now(), samples: parseSamples(await readLimitedText(response)) }
-    },
-    catch: (error) => {
-      const cause = error instanceof Error && error.cause !== undefined ? error.cause : error
-      const why = (cause as NodeJS.ErrnoException).code ?? causeText(cause)
-      return invalid(`--from: cannot read the metrics of ${url}: ${why}; give the HTTP addresses of running agents`)
-    }
-  })
-
-const readLimitedText = async (response: Response): Promise<string> => {
-  const chunks: Array<Uint8Array> = []
-  let bytes = 0
-  for await (const chunk of response.body ?? []) {
-    bytes += chunk.length
-    if (bytes > programLimits.costResponseBytesMax)
-      throw new Error(`its response is longer than ${programLimits.costResponseBytesMax} bytes`)
-    chunks.push(chunk)
-  }
-  return Buffer.concat(chunks).toString("utf8")
-}

@@ -12,7 +12,7 @@ export const cost = command("cost", {
   examples: [
     "meridian cost --config topology.yaml --produce-mib-per-second 50 --retention 24h",
     "meridian cost --config topology.yaml --produce-mib-per-second 5 --agents 6 --database postgres --compare-kafka",
-    "meridian cost --config topology.yaml --from http://agent-1:8080 --for 5m"
+    "meridian cost --config topology.yaml --from agent-1:8080 --for 5m"
   ],
   flags: {
     config,

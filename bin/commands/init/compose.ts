@@ -189,7 +189,12 @@ export const renderForOneMachine: Renderer = (deployment, folder) => {
       ...kafkaPorts.map((port) => `${host}:${port + portOffset}:${port + portOffset}`),
       `${host}:${HEALTH_DEFAULTS.httpPort + portOffset}:${HEALTH_DEFAULTS.httpPort}`
     ]
-    const flags = [`--advertised-peer-host=${name}`, `--port-offset=${portOffset}`]
+    // The HTTP port is published only on loopback, but the agent sees the address of Docker's gateway.
+    const flags = [
+      `--advertised-peer-host=${name}`,
+      `--port-offset=${portOffset}`,
+      "--setting=allow.plaintext.http=true"
+    ]
     file.addAgent(name, machine, flags, { ports, depends_on: { ...AFTER_FILES, ...afterBuckets } })
     file.addS3(s3ServiceOf(name))
   }

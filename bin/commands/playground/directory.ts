@@ -14,7 +14,7 @@ import { dirname, join, resolve, sep } from "node:path"
 import { Effect, Logger, Redacted } from "effect"
 import { logEvent } from "#core/telemetry/log-events.ts"
 import { agentRegions } from "#regions/topology/agent-regions.ts"
-import { exposureProblem } from "#regions/topology/exposure.ts"
+import { exposureProblem, tokenExposure } from "#regions/topology/exposure.ts"
 import { type Topology } from "#regions/topology/topology.ts"
 import { causeText } from "#core/model/text/cause-text.ts"
 import { isPostgresUrl, parsePostgresUrl, type PostgresLocation } from "#regions/topology/postgres-url.ts"
@@ -24,7 +24,14 @@ import { parseTopologyText } from "../../process/topology-file.ts"
 import { openPostgres } from "../../stores/metadata-database.ts"
 import { SHARD } from "../shared/offline-log.ts"
 import { LOOPBACK, topologyText } from "./plan.ts"
-import { hasOwnToken, PLAYGROUND_TOKEN_FILE, type TopologyFlags, withAccess, withFlags } from "./topology-flags.ts"
+import {
+  hasOwnToken,
+  PLAYGROUND_TOKEN_FILE,
+  type TopologyFlags,
+  withAccess,
+  withCertificate,
+  withFlags
+} from "./topology-flags.ts"
 
 interface PlaygroundTopology {
   readonly file: string
@@ -55,8 +62,10 @@ export const findTopology = Effect.fnUntraced(function* (
   if ("problem" in edited) return yield* invalid(edited.problem)
   const conflict = `${flags.realistic === true ? "--realistic, " : ""}--listener and --setting conflict with the topology; change them, or edit the file instead`
   const flagged = yield* parseEdited(edited.text, conflict)
-  const final = withAccess(edited.text, flagged, host)
-  const topology = yield* parseEdited(final, exposureProblem(flagged, host, host) ?? conflict)
+  const [guarded, cause] = [withAccess(edited.text, flagged, host), exposureProblem(flagged, host, host) ?? conflict]
+  const final =
+    tokenExposure(yield* parseEdited(guarded, cause), host) === undefined ? guarded : withCertificate(guarded)
+  const topology = yield* parseEdited(final, cause)
   return { file, topology, isNew, newText: isNew || final !== text ? final : undefined }
 })
 

@@ -37,7 +37,7 @@ import { wanOf } from "#backends/emulation/wan.ts"
 import { hasSasl, hasTls, type SecurityProtocol } from "#core/model/security-protocol.ts"
 import { plural } from "#core/model/text/formatting.ts"
 import { agentGroupText } from "#reports/status/overview/words.ts"
-import { anonymousListener } from "#regions/topology/exposure.ts"
+import { anonymousListener, needsHttps } from "#regions/topology/exposure.ts"
 import { shownHost } from "../../process/host-name.ts"
 
 /** Runs until interrupted. */
@@ -206,9 +206,10 @@ export const summaryText = ({ agents, address, topology, dir, readySeconds }: Su
   })
   const [first, last] = [regions.at(0)!, regions.at(-1)!].map(([, own]) => portOf(own[0]!, protocols[0]!))
   const options = kcatOptions(protocols[0]!, dir)
+  const scheme = needsHttps(topology, address.advertised) ? "https" : "http"
   const security = [
     hasOwnToken(topology) ? `  its password (any user)  cat ${dir}/${PLAYGROUND_TOKEN_FILE}\n` : "",
-    protocols.some(hasTls) ? `  clients trust            ${dir}/${PLAYGROUND_TLS.ca}\n` : "",
+    protocols.some(hasTls) || scheme === "https" ? `  clients trust            ${dir}/${PLAYGROUND_TLS.ca}\n` : "",
     protocols.some(hasSasl)
       ? `  create a user            npx meridian users set NAME --config ${shellWord(`${dir}/topology.yaml`)}\n`
       : ""
@@ -222,7 +223,7 @@ Meridian playground: ${plural(regions.length, "region")} on this machine
 
 ${rows.join("\n")}
 
-${topology.emulation === undefined ? "" : emulationText(topology)}  status page              http://${host}:${regions[0]![1][0]!.httpPort}
+${topology.emulation === undefined ? "" : emulationText(topology)}  status page              ${scheme}://${host}:${regions[0]![1][0]!.httpPort}
 ${security}  write in one region      echo hello | kcat -P -b ${host}:${first} -t greetings${options}
   read in another          kcat -C -b ${host}:${last} -t greetings -e${options}
   from other machines      ${fromOthers}

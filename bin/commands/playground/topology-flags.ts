@@ -35,16 +35,19 @@ export const withFlags = (text: string, flags: TopologyFlags, regions: ReadonlyA
   if (flags.emulatedDatabase !== undefined)
     edited = edited.replace(/^emulation:.*\n/m, emulationField(flags.emulatedDatabase))
   if (ports.size > 0) edited = edited.replace(sectionOf("listeners"), "") + listenersText(ports, regions)
-  if ([...ports.keys()].some(hasTls) && !/\btls:/.test(sectionOf("security").exec(edited)?.[0] ?? "")) {
-    const { certificate, key, ca } = PLAYGROUND_TLS
-    edited = withField(edited, "security", "tls", `{ certificate: ${certificate}, key: ${key}, ca: ${ca} }`)
-  }
+  if ([...ports.keys()].some(hasTls) && !/\btls:/.test(sectionOf("security").exec(edited)?.[0] ?? ""))
+    edited = withCertificate(edited)
   for (const written of flags.settings) {
     const parsed = overrideOfFlag(written)
     if ("message" in parsed) return { problem: problemText(parsed) }
     edited = withField(edited, "settings", parsed.name, JSON.stringify(parsed.value))
   }
   return { text: edited }
+}
+
+export const withCertificate = (text: string): string => {
+  const { certificate, key, ca } = PLAYGROUND_TLS
+  return withField(text, "security", "tls", `{ certificate: ${certificate}, key: ${key}, ca: ${ca} }`)
 }
 
 /** The file with the token that a playground creates, relative to its directory. */

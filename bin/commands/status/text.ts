@@ -90,8 +90,8 @@ const problemLines = (problem: StatusProblem, status: ClusterStatus, paint: Pain
   const { kind, since, why, advice, runbook } = problem
   const duration =
     since === null ? "" : `, ${kind === "copies" ? "the oldest for" : "for"} ${agoText(since, status.time)}`
-  const address = allAgents(status).find(({ name }) => name === status.answeredBy)?.httpAddress
-  const link = address === undefined ? runbook : `http://${address}/${runbook}`
+  const { httpAddress, needsHttps } = allAgents(status).find(({ name }) => name === status.answeredBy) ?? {}
+  const link = httpAddress === undefined ? runbook : `${needsHttps ? "https" : "http"}://${httpAddress}/${runbook}`
   return [
     `  ${printable(problemText(problem))}${duration}`,
     ...(why === null ? [] : [paint("quiet", `    ${printable(why)}`)]),

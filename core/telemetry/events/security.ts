@@ -33,6 +33,9 @@ export const SECURITY_EVENTS = {
   ),
   "secret.reloaded": info("changed secrets are in use"),
   "secret.reload_failed": warning("could not reload a secret: the agent keeps the previous one"),
+  "http.plaintext_refused": warning(
+    "a client has sent credentials to the HTTP port without TLS: switch it to HTTPS, and rotate the token"
+  ),
   "audit.create_topic": info("the agent is creating a topic"),
   "audit.delete_topic": info("the agent is deleting a topic"),
   "audit.create_partitions": info("the agent is creating partitions"),

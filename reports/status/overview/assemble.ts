@@ -308,6 +308,7 @@ const agentOf = (
     zone,
     address: clientPort === NO_PLAINTEXT_PORT ? host : addressText({ host, port: clientPort }),
     httpAddress: report?.httpAddress,
+    needsHttps: report?.needsHttps,
     ...conditionOf(response),
     since: "forMs" in response ? sinceOf(nowMs, response.forMs) : null,
     roles: roles ?? null,

@@ -213,6 +213,8 @@ export interface AgentStatus {
   readonly address: string
   /** The host and port of its status page. Absent if that is unknown, or if only its own machine can reach it. */
   readonly httpAddress?: string | undefined
+  /** Whether the page at that address needs TLS. */
+  readonly needsHttps?: boolean | undefined
   /**
    * - `ready`, `starting`, or `not-ready` with the reasons in `why`.
    * - `fenced`: its clients are redirected to other agents.

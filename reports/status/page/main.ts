@@ -101,7 +101,12 @@ const showStale = (state: string, title: string, advice: string, links?: Readonl
 const otherPages = ({ regions, answeredBy }: ClusterStatus): ReadonlyArray<Child> =>
   regions.flatMap(({ agents }) => {
     const other = agents.find((agent) => agent.name !== answeredBy && isLive(agent) && agent.httpAddress)
-    return other === undefined ? [] : [" ", tag("a", { href: `http://${other.httpAddress}/` }, unbroken(other.name))]
+    return other === undefined
+      ? []
+      : [
+          " ",
+          tag("a", { href: `${other.needsHttps ? "https" : "http"}://${other.httpAddress}/` }, unbroken(other.name))
+        ]
   })
 
 const poll = async (): Promise<void> => {

@@ -63,7 +63,7 @@
 {{- /* These rules are those of regions/topology/exposure.ts. The settings in extraEnvFrom are unknown, so agents check them alone. */}}
 {{- if not .extraEnvFrom }}
 {{- $settings := dict }}
-{{- range list "acl.mode" "ssl.client.auth" "allow.remote.anonymous.clients" "allow.anonymous.http" }}
+{{- range list "acl.mode" "ssl.client.auth" "allow.remote.anonymous.clients" "allow.anonymous.http" "allow.plaintext.http" }}
 {{- $_ := set $settings . (include "meridian.setting" (dict "root" $ "name" .)) }}
 {{- end }}
 {{- $isAnonymous := false }}
@@ -78,6 +78,9 @@
 {{- $isHttpChosen := or (dig "security" "http" "token" "" $topology) (eq (get $settings "allow.anonymous.http") "true") }}
 {{- if and (not $isHttpChosen) (or (not $isAnonymous) (eq (get $settings "acl.mode") "enforce")) }}
 {{- fail (printf "the HTTP port would show the names of topics and groups to anyone: add security.http.token, or add `allow.anonymous.http: true` %s" (printf $advice "allow.anonymous.http")) }}
+{{- end }}
+{{- if and (dig "security" "http" "token" "" $topology) (not (dig "security" "tls" "" $topology)) (ne (get $settings "allow.plaintext.http") "true") }}
+{{- fail (printf "the HTTP token would be sent in plaintext: add security.tls, or add `allow.plaintext.http: true` %s" (printf $advice "allow.plaintext.http")) }}
 {{- end }}
 {{- end }}
 {{- if not (contains "$(" .advertisedHost) }}

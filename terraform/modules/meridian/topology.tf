@@ -1,7 +1,7 @@
 # The topology file (docs/reference/configuration.md). It is identical in every region, and contains secrets only by reference.
 
 locals {
-  has_tls = length(setsubtract(var.login_methods, ["plaintext"])) > 0
+  has_tls = local.requires_http_token || length(setsubtract(var.login_methods, ["plaintext"])) > 0
   issuer  = { certificate = "$${env:TLS_CA_CERTIFICATE}", key = "$${env:TLS_CA_KEY}" }
 
   settings = merge(

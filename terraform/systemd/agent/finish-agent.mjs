@@ -13,7 +13,8 @@ const [digest, tokenFile, folder, kept] = parseArgs({ allowPositionals: true }).
 
 // An agent that has rejected the topology is still ready. Only a request with the token shows which topology it uses.
 const [token] = readFileSync(tokenFile, "utf8").trim().split(/\s/)
-const options = { headers: { authorization: "Bearer " + token }, signal: AbortSignal.timeout(3000) }
+// `agent: false` keeps the token away from a proxy.
+const options = { agent: false, headers: { authorization: "Bearer " + token }, signal: AbortSignal.timeout(3000) }
 const ready = await once(get("http://127.0.0.1:8080/ready", options), "response")
   .then(([response]) => json(response))
   .catch(() => ({ status: "the agent does not respond" }))

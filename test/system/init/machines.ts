@@ -16,6 +16,7 @@ import { Machine } from "../../peers/postgres/machine/machine.ts"
 import { installPatroniPackages } from "../../peers/postgres/patroni.ts"
 import { TEST_AUTHORITY } from "../../samples/certificates.ts"
 import { repository } from "../../support/repository.ts"
+import { checkTokenPort } from "../../support/token-port.ts"
 import { until } from "../../support/until.ts"
 import { createNetwork, hostOf, listProcesses, type Region, REGIONS, signalRegion } from "../outages/network.ts"
 import { longestPauseMs, NumberedProducer, numberedFault } from "../workload/numbered-records.ts"
@@ -112,9 +113,7 @@ async function checkMachines(): Promise<void> {
     )
   assert.equal(await readable("meridian"), "/etc/meridian/agent/secrets\n")
   assert.equal(await readable("postgres"), "/etc/meridian/secrets\n")
-  const statusOf = async (token: string) =>
-    (await fetch(`http://${address}:8080/status`, { headers: { authorization: `Bearer ${token}` } })).status
-  assert.deepEqual([await statusOf("wrong"), await statusOf(secret("http-token"))], [401, 200])
+  await checkTokenPort(`${address}:8080`, secret("http-token"), secret("ca.crt"))
   await assert.rejects(meridian(dir, ["status", `--bootstrap-server=${address}:9092`]))
   say("systemd-analyze accepts the units, each service can read only its own secrets, and clients need credentials")
 }

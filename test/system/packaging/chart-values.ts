@@ -31,6 +31,9 @@ export const withZones = (zones: readonly string[]): Values => ({
 const zoned = withTopology(withZones(["a", "b"]))
 const withCloud = withTopology({ regions: [...(topology["regions"] as object[]), { name: "cloud", agents: false }] })
 const ANONYMOUS = { "allow.remote.anonymous.clients": true }
+const http = { token: "${env:HTTP_TOKEN}" }
+export const MONITORED = { serviceMonitor: { enabled: true, token: { secret: "meridian", key: "http-token" } } }
+export const withTls = (tls: Values): Values => withTopology({ security: { http, tls } })
 const network = [{ ipBlock: { cidr: "10.0.0.0/8" } }]
 
 /** Each set is applied on top of `documented`. */
@@ -147,5 +150,7 @@ export const refused: ReadonlyArray<readonly [Values, RegExp]> = [
   [{ networkPolicy: { enabled: true, agents: network }, serviceMonitor: { enabled: true } }, /lock out Prometheus/],
   // The README's topology has an HTTP token.
   [{ serviceMonitor: { enabled: true } }, /set serviceMonitor.token/],
+  [{ ...MONITORED, ...withTls({ certificate: "a.crt", key: "a.key" }) }, /set serviceMonitor.tlsConfig/],
+  [withTopology({ security: { http } }), /the HTTP token would be sent in plaintext/],
   [{ prometheusRule: { enabled: true, without: ["Nothing"] } }, /lists Nothing, which is not an alert/]
 ]

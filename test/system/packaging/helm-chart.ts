@@ -17,10 +17,12 @@ import {
   accepted,
   chart,
   documented,
+  MONITORED,
   readme,
   refused,
   topology,
   type Values,
+  withTls,
   withTopology,
   withZones
 } from "./chart-values.ts"
@@ -47,6 +49,7 @@ export const chartValues: SystemTest = {
       assert.match((await helm(args, { ...given(values), exitCodes: [1] })).stderr, reason)
     }
     await checkGuestPorts(helm)
+    await checkScrape(helm)
     await checkPools(helm)
     await checkAgentGroups(helm)
     say(`${Object.keys(accepted).length} sets of values pass, ${refused.length} mistakes are refused`)
@@ -85,6 +88,24 @@ async function checkGuestPorts(helm: Program): Promise<void> {
       listenersOf(declared, { ...flags, guestRegions: isAutomatic ? names : [] }).map(({ port }) => port)
     )
   }
+}
+
+/** Checks that Prometheus sends the token only over verified TLS, unless the operator accepts plaintext. */
+async function checkScrape(helm: Program): Promise<void> {
+  const scrapeOf = async (values: Values) => {
+    const objects = await render(helm, { ...MONITORED, ...values })
+    const { scheme, tlsConfig } = objects.find((object) => object["kind"] === "ServiceMonitor")!["spec"].endpoints[0]
+    return [scheme, tlsConfig]
+  }
+  const trusting = (name: string, key: string) => ["https", { ca: { secret: { name, key } } }]
+  assert.deepEqual(await scrapeOf({}), trusting("meridian-ca", "tls.crt"))
+  const fromVariable = withTls({ issuer: { certificate: "${env:CA}", key: "${env:CA}" } })
+  const secretEnv = { ...(documented["secretEnv"] as Values), CA: { secret: "ca", key: "pem" } }
+  assert.deepEqual(await scrapeOf({ ...fromVariable, secretEnv }), trusting("ca", "pem"))
+  const tlsConfig = { serverName: "kafka.example.com" }
+  const serviceMonitor = { ...MONITORED.serviceMonitor, tlsConfig }
+  assert.deepEqual(await scrapeOf({ serviceMonitor }), ["https", tlsConfig])
+  assert.deepEqual(await scrapeOf({ extraArgs: ["--setting=allow.plaintext.http=true"] }), [undefined, undefined])
 }
 
 /** Checks that an agent group changes no other object, and that each bootstrap Service selects only its own pods. */

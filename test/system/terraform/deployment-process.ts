@@ -10,6 +10,7 @@ import { killAll, run } from "../../peers/child-process.ts"
 import { ACCOUNT, startMoto } from "../../peers/moto/moto.ts"
 import { POSTGRES_PASSWORD, startPostgres } from "../../peers/postgres/postgres.ts"
 import { prepareTerraform, wordsOf } from "../../peers/terraform/terraform.ts"
+import { checkTokenPort } from "../../support/token-port.ts"
 import { until } from "../../support/until.ts"
 import { bundle } from "../harness.ts"
 import { packageRecords, packageRecordsOnLines } from "../workload/package-records.ts"
@@ -115,9 +116,7 @@ async function useCluster(example: Example, password: string, token: string): Pr
     const { code } = await run(process.execPath, [bundle, "status", ...as(east)], { ...options, exitCodes: [0, 1, 2] })
     return code === 0
   })
-  const metrics = `http://${east}.${CLUSTER}.meridian.internal:8080/metrics`
-  assert.equal((await fetch(metrics)).status, 401)
-  assert.equal((await fetch(metrics, { headers: { authorization: `Bearer ${token}` } })).status, 200)
+  await checkTokenPort(`${east}.${CLUSTER}.meridian.internal:8080`, token, await example.output("ca_certificate"))
   const lines = packageRecordsOnLines(packageRecords().length).map(({ value }) => value.toString())
   const input = `${lines.join("\n")}\n`
   const read = async (name: string): Promise<void> => {

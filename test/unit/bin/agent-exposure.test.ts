@@ -176,3 +176,12 @@ it("refuses super.users without a stated acl.mode", () => {
   assert.match(planOf({ settings }, LOCAL), /^acl.mode: is not set, but super.users is: add `acl.mode: enforce`/)
   assert.isObject(planOf({ settings: { ...settings, "acl.mode": "off" } }, LOCAL))
 })
+
+it("refuses a token without a certificate beyond loopback, unless plaintext is accepted", () => {
+  const fields = { ...listening("SASL_PLAINTEXT"), security: { http: TOKEN.security.http } }
+  const refusal = planOf(fields)
+  assert.match(refusal, /no certificate.*security.tls.*--http-host 127.0.0.1.*allow.plaintext.http: true/)
+  assert.isObject(planOf(fields, { settings: [/--setting (\S+)/.exec(refusal)[1]] }))
+  assert.isObject(planOf(fields, { httpHost: "127.0.0.1" }))
+  assert.isObject(planOf({ ...fields, ...TOKEN }))
+})

@@ -50,6 +50,21 @@ run "express_zones_are_the_quorum_of_one_region" {
   }
 }
 
+run "the_http_token_has_a_certificate_without_tls_listeners" {
+  command = plan
+
+  variables {
+    existing_database_url = "postgres://meridian@orders.id.us-east-1.rds.amazonaws.com/meridian?auth=aws-iam&sslmode=require"
+    login_methods         = ["plaintext"]
+    regions               = { us-east-1 = { number = 1, zones = ["use1-az4", "use1-az5"], express_zones = ["use1-az4", "use1-az5", "use1-az6"] } }
+  }
+
+  assert {
+    condition     = can(yamldecode(output.topology).security.http.token) && can(yamldecode(output.topology).security.tls.issuer)
+    error_message = "Agents refuse an HTTP token without a certificate."
+  }
+}
+
 run "other_clouds_join_the_quorum" {
   command = plan
 

@@ -22,14 +22,19 @@ const ADDRESS = "10.202.16.7"
 const FAILED = "certificate.reverse_lookup_failed"
 const CA = issueCertificate({ subject: "CA", isAuthority: true, validFromMs: 0, validToMs: 365 * 86_400_000 })
 
-const watch = (lookup: ReverseLookup, hosts: ReadonlyArray<string> = [ADDRESS], { cert, key }: Certificate = CA) => {
+const watch = (
+  lookup: ReverseLookup,
+  hosts: ReadonlyArray<string> = [ADDRESS],
+  { cert, key }: Certificate = CA,
+  httpHost?: string
+) => {
   vi.stubEnv("ISSUER_CERT", cert)
   vi.stubEnv("ISSUER_KEY", key)
   const tls = { issuer: { certificate: "${env:ISSUER_CERT}", key: "${env:ISSUER_KEY}" } }
   const topology = topologyOf(withChange((document) => Object.assign(document, { security: { tls } })))
   const listeners = hosts.map((host) => ({ protocol: "SASL_SSL", advertised: { host } }))
   const plan = { topology, listeners: listeners as unknown as AgentPlan["listeners"] }
-  return Effect.map(watchListenerCertificate(plan, lookup), (certificate) => certificate!)
+  return Effect.map(watchListenerCertificate(plan, lookup, httpHost), (certificate) => certificate!)
 }
 
 const namesOf = (certificate: CertificateWatch): ReadonlyArray<string> =>
@@ -112,3 +117,15 @@ it("the PTR record of an address has its bytes or digits in reverse order", () =
   assert.strictEqual(pointerNameOf(ADDRESS), "7.16.202.10.in-addr.arpa")
   assert.strictEqual(pointerNameOf("fd00::1a"), `a.1.${"0.".repeat(28)}d.f.ip6.arpa`)
 })
+
+it.effect("the certificate covers the host of the HTTP port, unless a name constraint might forbid it", () =>
+  Effect.gen(function* () {
+    const namesWith = (authority: Certificate) =>
+      Effect.map(
+        watch(() => Effect.succeed([]), ["kafka.example.com"], authority, ADDRESS),
+        namesOf
+      )
+    assert.deepStrictEqual(yield* namesWith(CA), ["kafka.example.com", ADDRESS])
+    assert.deepStrictEqual(yield* namesWith(withNameConstraints(CA)), ["kafka.example.com"])
+  })
+)

@@ -41,6 +41,7 @@ it.live("a playground records an open address in its topology, and creates the t
     assert.deepStrictEqual(accessOf(yield* prepare(temporaryDirectory(), { host })), [true, false])
     const secured = yield* prepare(temporaryDirectory(), { host, listeners: ["SASL_PLAINTEXT"] })
     assert.deepStrictEqual(accessOf(secured), [false, true])
+    assert.strictEqual(secured.security.tls.certificate, "tls/agent.crt")
 
     const dir = temporaryDirectory()
     assert.deepStrictEqual(accessOf(yield* prepare(dir, { settings: ["acl.mode=enforce"] })), [false, true])

@@ -41,6 +41,11 @@ describe("meridian status", () => {
     assert.include(text, "runbook: http://10.0.0.1:8080/docs/disasters.md#a-region-is-temporarily-down\n")
   })
 
+  it("links to a port that needs TLS with https", () => {
+    const own = reporting(acting({ httpAddress: "10.0.0.1:8080", needsHttps: true }))
+    assert.include(statusText(statusOf({ [EAST]: own, [WEST]: GONE })), "runbook: https://10.0.0.1:8080/docs/")
+  })
+
   it("names the file in the package if the agent's page has no address", () => {
     assert.include(statusText(statusOf({ [WEST]: GONE })), "runbook: docs/disasters.md#a-region-is-temporarily-down\n")
   })
