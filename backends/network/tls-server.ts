@@ -63,7 +63,7 @@ export const makeHandshake =
     onFirstBytes(socket, (isTls) => {
       if (!isTls) {
         socket.off("close", onGone)
-        return done(settings.allowsPlaintext === true ? makeAcceptedTransport(socket) : { problem: NO_TLS })
+        return done({ problem: NO_TLS })
       }
       turns.add(() => {
         if (socket.destroyed) return

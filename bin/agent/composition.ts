@@ -61,7 +61,6 @@ import * as GarbageCollector from "#replication/garbage-collection/collector.ts"
 import * as WriteForwarding from "#replication/mirror/forward/forwarding.ts"
 import * as Mirrors from "#replication/mirror/mirrors.ts"
 import * as NameGuard from "#replication/mirror/ownership/name-guard.ts"
-import * as MirrorUpgradeCheck from "#replication/mirror/upgrade-check.ts"
 import * as Quorum from "#replication/quorum/quorum.ts"
 import * as WriteCheck from "#replication/quorum/write-check.ts"
 import { refuseOlderDatabase } from "#replication/recovery/older-database.ts"
@@ -108,7 +107,7 @@ export interface AgentParts extends StatusParts {
   /** The simulation overrides these limits, so that a short simulation reaches them. */
   readonly log?: Pick<SequencedLogOptions, "indexFlusher">
   readonly scrubCheckMs?: number
-  /** The simulation gives a new log the previous release's format level, so that its faults also hit an upgrade. */
+  /** The simulation gives a new log the level and the defaults of a migrated one, so that its faults also hit an upgrade. */
   readonly startsAtOldestFormat?: boolean
   /** A test that counts or fails bucket requests replaces the layers that would add such requests, or avoid them. */
   readonly overrides?: {
@@ -157,12 +156,7 @@ const dataPlane = <A, E, R>(parts: Parts, background: Layer.Layer<A, E, R>) => {
     andThen(LeaderPolicy.layer(parts)),
     andThen(FollowedLog.layer({ shard: SHARD, pollIntervalMs, hasClockWarmup })),
     andThen(Layer.merge(DeferredPacks.layer, checkBuckets(parts))),
-    andThen(
-      Layer.provide(
-        MirrorUpgradeCheck.layer(settings, parts.checkPlacement, parts.agentGroup),
-        StatedAclMode.layer(settings)
-      )
-    ),
+    andThen(StatedAclMode.layer(settings)),
     andThen(Layer.unwrap(Effect.map(archiveOptions(parts), ArchiveClosing.layer))),
     andThen(DatabaseSecret.layer),
     andThen(membership(parts).pipe(Layer.provide(setUpLog(parts)))),
@@ -283,7 +277,7 @@ export const viewOptionsOf = ({ log }: Pick<AgentParts, "log">): NewestViewOptio
 const setUpLog = ({ startsAtOldestFormat, settings }: Parts) =>
   Layer.effectDiscard(
     Effect.andThen(
-      raiseFormatOfNewLog(startsAtOldestFormat === true ? FORMAT_LEVEL_MIN : FORMAT_LEVEL),
+      startsAtOldestFormat === true ? raiseFormatOfNewLog(FORMAT_LEVEL_MIN, []) : raiseFormatOfNewLog(FORMAT_LEVEL),
       migrateLog(settings.membershipTtlMs)
     )
   )

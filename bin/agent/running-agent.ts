@@ -29,7 +29,6 @@ import { needsHttps, needsHttpTls } from "#regions/topology/exposure.ts"
 import { formDigest } from "#regions/topology/form.ts"
 import { ignoredAcls, topologyWarnings } from "#regions/topology/warnings.ts"
 import { type Topology } from "#regions/topology/topology.ts"
-import { type MirrorsWouldStop } from "#replication/mirror/upgrade-check.ts"
 import { type CommandFailed, failed, invalid, explainMetadata } from "../process/command-failed.ts"
 import { openBuckets } from "../stores/buckets.ts"
 import {
@@ -261,7 +260,7 @@ const READY_POLL_MS = 20
 const READY_LOG_MS = 5_000
 
 /** The refusals whose message already tells the operator what to change. */
-type StartRefused = NameTaken | OldAgentsRunning | AclModeMissing | ArchiveUnprotected | MirrorsWouldStop
+type StartRefused = NameTaken | OldAgentsRunning | AclModeMissing | ArchiveUnprotected
 
 const explain = (
   plan: AgentPlan,

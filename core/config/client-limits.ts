@@ -11,9 +11,6 @@ import { SETTINGS, type Settings, settingByName } from "./settings.ts"
 
 type Configs = ReadonlyMap<string, string>
 
-/** Older agents would ignore these configs, and would take the records of a long lock. */
-export const CLIENT_LIMITS_FORMAT = { level: 7 }
-
 /** The settings that a dynamic config of the same name overrides. */
 const OVERRIDDEN = [
   SETTINGS.autoCreateTopics,

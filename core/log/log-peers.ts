@@ -112,11 +112,8 @@ export interface TaskRequest {
 }
 
 export type TaskReply =
-  /**
-   * The result is the number of lists or pages, or the seq of the checkpoint (0 if the checkpoint is invalid). Agents of
-   * older versions report no `lastPages`.
-   */
-  | { readonly kind: "done"; readonly result: number; readonly lastPages?: ReadonlyArray<LastPage> }
+  /** The result is the number of lists or pages, or the seq of the checkpoint (0 if the checkpoint is invalid). */
+  | { readonly kind: "done"; readonly result: number; readonly lastPages: ReadonlyArray<LastPage> }
   /** The agent may have performed a part of the task. */
   | { readonly kind: "failed"; readonly why: string }
 

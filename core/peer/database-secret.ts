@@ -2,10 +2,9 @@
  * The secret with which agents authenticate and encrypt their connections without any configuration. It is the
  * pre-shared key of TLS 1.3 on the peer port. Whoever can read the database is therefore a member of the cluster.
  *
- * The first agent generates the secret. It is stored as the only checkpoint chunk of a reserved shard, for three reasons:
+ * The first agent generates the secret. It is stored as the only checkpoint chunk of a reserved shard, for two reasons:
  * - A chunk is written with put-if-absent, so agents that start at the same time agree on one secret.
  * - The archive copies only real shards, so no bucket has the secret, and a rebuilt database gets a new one.
- * - A new table would raise the schema version, and an agent of format level 6 could then no longer restart.
  *
  * Agents read the row periodically. If an operator has deleted it or a failover has lost it, they agree on a new secret.
  * An agent that cannot reach the database keeps the secret that it has.
@@ -13,7 +12,6 @@
 import { randomBytes } from "node:crypto"
 import { Effect, Layer } from "effect"
 import { type CommitLogError } from "#core/log/commit-log.ts"
-import { hasFeature } from "#core/log/format/format-level.ts"
 import { retryAtStart } from "#core/log/retry.ts"
 import { FollowedLog } from "#core/log/tail/followed-log.ts"
 import { type MetadataError, type MetadataStore } from "#core/ports/metadata-store.ts"
@@ -22,8 +20,6 @@ import { logEvent } from "#core/telemetry/log-events.ts"
 import { peerLimits } from "./limits.ts"
 import { PeerSecurity } from "./peer-security.ts"
 
-/** From this level on, no agent is left that does not know the secret. */
-export const SECRET_FORMAT = { level: 7 }
 const SECRET_BYTES = 32
 
 /** This key is a stored format. */
@@ -43,7 +39,7 @@ const readOrCreateSecret = Effect.fnUntraced(function* (
 export const layer: Layer.Layer<never, CommitLogError, FollowedLog> = Layer.effect(
   PeerSecurity,
   Effect.gen(function* () {
-    const { store, tail } = yield* FollowedLog
+    const { store } = yield* FollowedLog
     let secret = yield* retryAtStart(readOrCreateSecret(store))
     const refresh = Effect.flatMap(readOrCreateSecret(store), (stored) => {
       if (stored.equals(secret)) return Effect.void
@@ -52,8 +48,7 @@ export const layer: Layer.Layer<never, CommitLogError, FollowedLog> = Layer.effe
     })
     // Other tasks report that the database is unavailable.
     yield* startBackgroundTask({ work: Effect.ignore(refresh), pauseMs: peerLimits.secretCheckMs, pausesFirst: true })
-    const databaseSecret = { current: () => secret, isRequired: () => hasFeature(tail.state, SECRET_FORMAT) }
     const { mode, secrets, tls } = yield* PeerSecurity
-    return { mode, secrets, tls, databaseSecret }
+    return { mode, secrets, tls, databaseSecret: () => secret }
   })
 )

@@ -28,7 +28,7 @@ import {
   NO_PEER_SECURITY,
   NOT_AUTHENTICATED,
   type PeerSecurity,
-  strangerCheckOf
+  isStranger
 } from "./peer-security.ts"
 import { newChallenge, NO_COMMON_SECRET, computeProof, provenSecret, type Transcript } from "./secret-proof.ts"
 import { type ClientError } from "#core/client/client-error.ts"
@@ -139,17 +139,13 @@ const dial = ({ host, port, self, traffic = "log" }: PeerConnectOptions, peer: s
     onTimeout: "close-if-stuck"
   }).pipe(whileConnecting(peer))
 
-/** Returns the TLS settings to try, in order. Undefined stands for plaintext. */
-const channelsOf = ({ mode, tls, databaseSecret }: PeerSecurity): ReadonlyArray<TlsSettings | undefined> => {
+/** Returns the TLS settings to try, in order. */
+const channelsOf = ({ mode, tls, databaseSecret }: PeerSecurity): ReadonlyArray<TlsSettings> => {
   // The host name is not verified, because most agents are reached at addresses that are in no certificate. Instead,
   // the certificate must match the setting `security.peers.tls.names`.
   const certificate = tls === undefined ? [] : [{ ...tls.identity(), verify: "chain" } as const]
   if (tls !== undefined && mode === "require") return certificate
-  return [
-    ...certificate,
-    ...(databaseSecret === undefined ? [] : [{ sharedKey: databaseSecret.current() }]),
-    ...(databaseSecret?.isRequired() === true ? [] : [undefined])
-  ]
+  return databaseSecret === undefined ? certificate : [...certificate, { sharedKey: databaseSecret() }]
 }
 
 const tryEachChannel = Effect.fnUntraced(function* (options: PeerConnectOptions, peer: string) {
@@ -162,7 +158,6 @@ const tryEachChannel = Effect.fnUntraced(function* (options: PeerConnectOptions,
     const { reason, cause } = opened.failure
     if (reason !== "Denied" && reason !== "Closed") return yield* opened.failure
     yield* Scope.close(scope, Exit.void)
-    if (tls?.cert === undefined) continue
     const why = String(cause instanceof ConnectError ? cause.cause : cause).split(": ", 1)[0]
     tlsProblem = `TLS from ${options.self.name} to ${peer} fails (${why}): compare their security.peers.tls`
   }
@@ -201,8 +196,7 @@ const openAndGreet = Effect.fnUntraced(function* (
     return yield* refusal(peer, "Foreign", `another agent is listening there: found ${theirs}, expected ${wanted}`)
   }
   let lack = tlsProblem ?? missingCredentialOf(security, { ...response, tls: connection.tls })
-  const isStranger = strangerCheckOf(security, connection.tls)
-  if (isStranger() || (lack !== undefined && security.mode === "require"))
+  if (isStranger(security, connection.tls) || (lack !== undefined && security.mode === "require"))
     return yield* refusal(peer, "Denied", lack ?? NOT_AUTHENTICATED)
   if (challenge !== null && response.challenge !== null) {
     const server = { ...response, challenge: response.challenge }
@@ -214,7 +208,7 @@ const openAndGreet = Effect.fnUntraced(function* (
     }
   }
   const greeted = { peer: identityOf(response), lack: lack ?? response.lack ?? undefined }
-  return makePeerConnection(connection, { peer, versions, isStranger }, greeted)
+  return makePeerConnection(connection, { peer, versions }, greeted)
 })
 
 const exchangeProofs = Effect.fnUntraced(function* (
@@ -230,11 +224,10 @@ const exchangeProofs = Effect.fnUntraced(function* (
 
 const makePeerConnection = (
   connection: Connection,
-  { peer, versions, isStranger }: { peer: string; versions: ReadonlyMap<number, number>; isStranger: () => boolean },
+  { peer, versions }: { peer: string; versions: ReadonlyMap<number, number> },
   greeted: Pick<PeerConnection, "peer" | "lack">
 ): PeerConnection => {
   const send: PeerConnection["send"] = (api, body, { timeoutMs }) => {
-    if (isStranger()) connection.close(NOT_AUTHENTICATED)
     const version = versions.get(api.key)
     if (version === undefined) {
       const unknown = refusal(peer, "Malformed", "the agents have no common version of this API", api.name)

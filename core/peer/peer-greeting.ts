@@ -13,7 +13,7 @@ import { type Reply } from "#core/server/reply.ts"
 import { type PeerHello } from "./api/10000-peer-hello.ts"
 import { type PeerProof } from "./api/10009-peer-proof.ts"
 import { identityOf, type PeerIdentity, refusalOf } from "./peer-identity.ts"
-import { missingCredentialOf, NOT_AUTHENTICATED, type PeerSecurity, strangerCheckOf } from "./peer-security.ts"
+import { isStranger, missingCredentialOf, NOT_AUTHENTICATED, type PeerSecurity } from "./peer-security.ts"
 import { newChallenge, NO_COMMON_SECRET, computeProof, provenSecret, type Transcript } from "./secret-proof.ts"
 
 export interface GreetingOptions {
@@ -29,7 +29,6 @@ const denied = (errorMessage: string) => ({ errorCode: errorCodes.CLUSTER_AUTHOR
 
 export class PeerGreeting {
   #tls: TlsSession | undefined
-  #isStranger: () => boolean
   readonly #options: GreetingOptions
   #isGreeted = false
   /** The data that a proof is computed over. It is set only while the server is waiting for a proof. */
@@ -38,18 +37,16 @@ export class PeerGreeting {
 
   constructor(options: GreetingOptions) {
     this.#options = options
-    this.#isStranger = strangerCheckOf(options.security, undefined)
   }
 
   /** Called after the TLS handshake, before the first request. */
   secured(tls: TlsSession | undefined): void {
     this.#tls = tls
-    this.#isStranger = strangerCheckOf(this.#options.security, tls)
   }
 
-  /** The other agent, while it is accepted. A plaintext connection loses its peer when the log reaches level 7. */
+  /** The other agent, once it is accepted. */
   get peer(): PeerIdentity | undefined {
-    return this.#isStranger() ? undefined : this.#peer
+    return this.#peer
   }
 
   hello(hello: RequestOf<typeof PeerHello>): Effect.Effect<Reply<ResponseInput<typeof PeerHello>>> {
@@ -59,7 +56,7 @@ export class PeerGreeting {
     const [self, client] = [identityOf(this.#options.self), identityOf(hello)]
     const lack = missingCredentialOf(security, { ...hello, tls: this.#tls }) ?? null
     const isRequired = security.mode === "require"
-    const refusal = this.#isStranger()
+    const refusal = isStranger(security, this.#tls)
       ? denied(NOT_AUTHENTICATED)
       : (refusalOf(hello, clusterId) ?? (isRequired && lack !== null ? denied(lack) : undefined))
     if (refusal !== undefined) return Effect.as(onRefused(refusal.errorMessage), { ...refusal, ...NOBODY })

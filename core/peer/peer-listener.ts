@@ -87,12 +87,10 @@ export const listen = Effect.fn("PeerListener.listen")(function* (
     host: options.host,
     port: options.port,
     connectionsMax: options.connectionsMax,
-    // peer-greeting.ts decides whether a plaintext connection is accepted.
     tls: (security.tls ?? security.databaseSecret) && {
       identity: security.tls?.identity ?? (() => NO_CERTIFICATE),
-      sharedKey: security.databaseSecret?.current,
-      clientAuth: "required",
-      allowsPlaintext: true
+      sharedKey: security.databaseSecret,
+      clientAuth: "required"
     },
     onConnection: (transport) => connections.accept(transport, policyOf(transport.peer)),
     onRefused: () => void counters.connectionsRefused++

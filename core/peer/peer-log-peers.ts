@@ -197,7 +197,7 @@ const taskOf = (request: RequestOf<typeof PeerUpkeep>): UpkeepTask | undefined =
 
 const toTaskResponse = (reply: TaskReply): ResponseInput<typeof PeerUpkeep> => {
   if (reply.kind === "done")
-    return { errorCode: errorCodes.NONE, errorMessage: null, result: reply.result, lastPages: reply.lastPages ?? [] }
+    return { errorCode: errorCodes.NONE, errorMessage: null, result: reply.result, lastPages: reply.lastPages }
   const errorMessage = reply.why.slice(0, limits.errorMessageLengthMax)
   return { errorCode: errorCodes.COORDINATOR_NOT_AVAILABLE, errorMessage, result: 0 }
 }

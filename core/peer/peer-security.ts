@@ -2,7 +2,6 @@
  * Agents prove to each other that they are members of the cluster.
  *
  * Every connection uses TLS, either with the database secret (database-secret.ts) or with the topology's certificates.
- * Plaintext is accepted only below format level 7, where older agents may be running.
  *
  * The topology can add a shared secret, certificates, or both. Each end of a connection checks the other. In `offer`
  * mode, an agent only records which of these credentials the other end lacks, so that agents with and without them can
@@ -18,12 +17,8 @@ export interface PeerSecurity {
   /** Returns the current secrets. It is called for each connection. */
   readonly secrets?: (() => ReadonlyArray<string>) | undefined
   readonly tls?: PeerTls | undefined
-  /** Every agent that opens a peer port has this. */
-  readonly databaseSecret?: {
-    readonly current: () => Buffer
-    /** Once this returns true, it always does. */
-    readonly isRequired: () => boolean
-  }
+  /** Returns the current secret of the database. Every agent that opens a peer port has this. */
+  readonly databaseSecret?: () => Buffer
 }
 
 export interface PeerTls {
@@ -43,14 +38,11 @@ export const PeerSecurity = Context.Reference<PeerSecurity>("meridian/core/peer/
   defaultValue: () => NO_PEER_SECURITY
 })
 
-/**
- * Returns a function that reports whether a connection with this TLS session must not be used. Both ends call it for
- * every request, because a connection that was accepted below format level 7 may still be open at that level.
- */
-export const strangerCheckOf = (security: PeerSecurity, tls: TlsSession | undefined): (() => boolean) => {
-  const isMember = tls?.hasSharedKey === true || hasMatchingName(tls?.names ?? [], security.tls?.names ?? [])
-  return () => !isMember && security.databaseSecret?.isRequired() === true
-}
+/** Returns whether a connection with this TLS session must not be used, as with a client's certificate of the same CA. */
+export const isStranger = (security: PeerSecurity, tls: TlsSession | undefined): boolean =>
+  security.databaseSecret !== undefined &&
+  tls?.hasSharedKey !== true &&
+  !hasMatchingName(tls?.names ?? [], security.tls?.names ?? [])
 
 export const NOT_AUTHENTICATED = "the connection is not authenticated"
 
@@ -64,13 +56,13 @@ export const missingCredentialOf = (
 ): string | undefined => {
   if (security.tls !== undefined) {
     const names = other.tls?.names
-    if (names === undefined) return `${other.name} presented no certificate: upgrade it, and give it security.peers.tls`
+    if (names === undefined) return `${other.name} presented no certificate: give it security.peers.tls`
     if (!hasMatchingName(names, security.tls.names)) {
       const shown = names.join("; ").slice(0, peerLimits.peerNamesShownMax)
       return `the certificate of ${other.name} (${shown}) matches none of security.peers.tls.names`
     }
   }
   return security.secrets !== undefined && other.challenge === null
-    ? `${other.name} has no secret: upgrade it, and give it security.peers.secret`
+    ? `${other.name} has no secret: give it security.peers.secret`
     : undefined
 }

@@ -112,8 +112,6 @@ export interface ServerTls {
   readonly identity: () => TlsIdentity
   /** With `requested`, a client may omit its certificate, but may not present an untrusted one. */
   readonly clientAuth: "none" | "requested" | "required"
-  /** If true, clients that do not start with a TLS handshake are served in plaintext. Their transport has no `tls`. */
-  readonly allowsPlaintext?: boolean
   /** Returns a pre-shared key of TLS 1.3, which a client may use instead of certificates. Not with `tlsOnThreads`. */
   readonly sharedKey?: (() => Buffer) | undefined
 }

@@ -160,7 +160,6 @@ const refuseWithLateRecords = (state: LogState, region: string): Effect.Effect<v
   const why = localNeedOf(state, region)
   if (why === undefined) return Effect.void
   const restore = `Do not shut it down, and run \`meridian region restore ${region}\` first`
-  // The program of 0.4.0 takes `invalid` to mean that the agent does not support `watch`.
   return Effect.fail(
     unavailable(`${region} received records after its evacuation started. ${restore}. It is needed because ${why}`)
   )

@@ -23,7 +23,7 @@ export interface Mirror {
 type Configs = ReadonlyMap<string, string>
 
 const DOCUMENT = "document"
-/** The document's `accept` is stored apart, because an agent of 0.4.0 would ignore a mirror with that field. */
+/** The document's `accept` is stored apart from its other fields. */
 const ACCEPT = "accept"
 const PAUSED = "paused"
 const FORWARDED = "forwarded"

@@ -6,12 +6,10 @@ import { Effect } from "effect"
 import { chunksOf } from "effect/Array"
 import { type SkipOffsets } from "#core/log/features/lost-rows/feature.ts"
 import { isMirrored } from "#core/log/features/ownership/topic-ownership.ts"
-import { SHARE_FLOORS_FORMAT } from "#core/log/features/share-floors/feature.ts"
 import { shareLogLimits } from "#core/log/features/shares/limits.ts"
 import { buildLostStartsNote } from "#core/log/features/shares/lost-starts.ts"
 import { buildEvictionFence } from "#core/log/features/transactions/evicted-producers.ts"
 import { type AbortTransaction, type WriteAbortMarker } from "#core/log/features/transactions/format.ts"
-import { hasFeature } from "#core/log/format/format-level.ts"
 import { type ConfigResource } from "#core/log/format/resource.ts"
 import { logLimits } from "#core/log/limits.ts"
 import { type LogState, type PartitionState } from "#core/log/state/log-state.ts"
@@ -113,7 +111,7 @@ export const protectShareStarts = Effect.fnUntraced(function* (
   { state, recovery, nowMs }: SalvageParts,
   { hasAllConfigs, isResumed }: { readonly hasAllConfigs: boolean; readonly isResumed: boolean }
 ): Changing {
-  if (hasAllConfigs && hasFeature(state, SHARE_FLOORS_FORMAT)) {
+  if (hasAllConfigs) {
     const untilMs = nowMs + shareLogLimits.lostStartsMs + shareLogLimits.lostStartsMarginMs
     return void (yield* recovery.submit({ kind: "set-share-floors", nowMs, untilMs, isAtEnd: !isResumed }))
   }

@@ -9,8 +9,6 @@ import { type LogState, type PartitionState, type RunRef } from "#core/log/state
 import { type SummarizedBatches } from "./batch-summary.ts"
 import { type RewritePiece } from "#core/log/state/generations.ts"
 import { type AbortedTransaction } from "#core/log/state/transaction-log.ts"
-import { isConvertedByOlderAgents } from "#replication/rewrite/compaction/cleaner/rewrite-batch.ts"
-import { hasFeature, missingFeatureText } from "#core/log/format/format-level.ts"
 
 export class RewriteFailed extends Schema.TaggedError<RewriteFailed>()("RewriteFailed", {
   /**
@@ -92,15 +90,6 @@ export interface RewriteTools {
   /** Reads one group, and returns its batches in as few chunks as possible. */
   readonly read: (runs: ReadonlyArray<RunRef>) => Effect.Effect<ReadonlyArray<Buffer>, RewriteFailed, Scope.Scope>
 }
-
-/** From this level, all agents keep the codec of a batch that they rewrite, and produce the same bytes for it. */
-export const KEPT_CODECS = { level: 7 }
-
-/** Returns whether these batches must not be encoded again yet. */
-export const awaitsKeptCodecs = (state: LogState, chunks: ReadonlyArray<Buffer>): boolean =>
-  !hasFeature(state, KEPT_CODECS) && chunks.some(isConvertedByOlderAgents)
-
-export const AWAITS_KEPT_CODECS = missingFeatureText(KEPT_CODECS, "a rewrite of gzip, snappy or zstd batches")
 
 /** Returns whether the plan is a move that waits because a bucket set with its inputs is unavailable. */
 export const isStalled = ({ state, canBeMoved }: RewriteTools, plan: RewritePlan): boolean =>

@@ -38,15 +38,7 @@ import { allocateTarget, makeTurns, waitForProducers } from "./input-reader.ts"
 import { concurrencyOf, rewriteLimits } from "./limits.ts"
 import { type BuiltOutput, OutputBuilder } from "./output-builder.ts"
 import { type RewriteContext } from "./rewrite-context.ts"
-import {
-  AWAITS_KEPT_CODECS,
-  awaitsKeptCodecs,
-  type Cleaner,
-  isStalled,
-  retryable,
-  RewriteFailed,
-  unfit
-} from "./rewrite-kind.ts"
+import { type Cleaner, isStalled, retryable, RewriteFailed, unfit } from "./rewrite-kind.ts"
 import { loadCheckedInputs } from "./stored-runs.ts"
 import { workerAmong, workersOf } from "./work-division.ts"
 import { type RewritePiece } from "#core/log/state/generations.ts"
@@ -225,7 +217,6 @@ const build = Effect.fnUntraced(function* (
     for (const run of inputs.get(piece)!) appendTimeMs = Math.max(appendTimeMs, run.segment.appendTimeMs)
     for (const { batches, summary } of yield* batchesOf(piece)) {
       builder.add(batches, summary)
-      if (builder.isTrimmed && awaitsKeptCodecs(worker.log.state, [batches])) return yield* unfit(AWAITS_KEPT_CODECS)
       yield* yieldAfter(1)
     }
     // The plan is dropped if a batch was trimmed, because a mirror topic must keep the bytes of its source. The mirror

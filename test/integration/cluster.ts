@@ -178,7 +178,7 @@ export const startAgent = Effect.fnUntraced(function* (options: {
    * that reads its records back proves that the buckets have them.
    */
   readonly cachesWrites?: boolean
-  /** Whether a new log stays at format level 6 for `format.upgrade.delay.ms`, as in an upgrade. */
+  /** Whether a new log stays at `FORMAT_LEVEL_MIN` for `format.upgrade.delay.ms`, as in an upgrade. */
   readonly startsAtOldestFormat?: boolean | undefined
   /** Whether the agent merges, compacts and does its other background work. */
   readonly isRewriting?: boolean

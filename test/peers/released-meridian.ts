@@ -1,8 +1,8 @@
 /**
  * Builds a released version of Meridian from this clone's history. The default is the first release, commit 61978b4.
  *
- * The sources come from `git archive`, and are bundled once in node_modules/.cache. All releases use the dependencies of
- * the last one, which are installed in their parent directory. A later commit uses the present dependencies.
+ * The sources come from `git archive`, and are bundled once in node_modules/.cache. A release uses the
+ * dependencies of the next commit in `INSTALLED`. A later commit uses the present dependencies.
  */
 import { createHash } from "node:crypto"
 import {
@@ -36,7 +36,9 @@ export const FORMAT_6_COMMIT = "50214176420708df60995427e68545dedd8505d3"
 export const FORMAT_7_COMMIT = "0d77e0b64b081c388cf4f7def6b773fff9795840"
 
 const cache = join(repository, "node_modules", ".cache")
-const releases = join(cache, `meridian-releases-${FORMAT_6_COMMIT.slice(0, 7)}`)
+const releases = join(cache, "meridian-releases")
+/** The releases whose dependencies are installed, oldest first. */
+const INSTALLED = [FORMAT_6_COMMIT, FORMAT_7_COMMIT]
 const buildDeadlineMs = 120_000
 const installDeadlineMs = 600_000
 
@@ -63,15 +65,8 @@ export async function releasedMeridian(
   const place = join(releases, `${commit.slice(0, 7)}${changes.length === 0 ? "" : `-${hash}`}`)
   const bundle = join(place, "dist", "meridian.mjs")
   if (existsSync(bundle)) return bundle
-  const isLater = await run("git", ["merge-base", "--is-ancestor", commit, FORMAT_6_COMMIT], {
-    deadlineMs: 10_000,
-    cwd: repository
-  }).then(
-    () => false,
-    () => true
-  )
-  if (isLater) mkdirSync(releases, { recursive: true })
-  else await (installation ??= installDependencies())
+  const dependencies = await provideDependencies(commit)
+  mkdirSync(releases, { recursive: true })
   const aside = mkdtempSync(join(releases, ".meridian-"))
   try {
     const archive = join(aside, "sources.tar")
@@ -79,7 +74,7 @@ export async function releasedMeridian(
     await run("git", ["archive", "--output", archive, commit], options)
     await run("tar", ["-xf", archive, "-C", aside], options)
     rmSync(archive)
-    if (isLater) symlinkSync(join(repository, "node_modules"), join(aside, "node_modules"))
+    symlinkSync(join(dependencies, "node_modules"), join(aside, "node_modules"))
     await buildBundle(aside, limits)
     rmSync(place, { recursive: true, force: true })
     renameSync(aside, place)
@@ -89,17 +84,29 @@ export async function releasedMeridian(
   return bundle
 }
 
-let installation: Promise<void> | undefined
+const installations = new Map<string, Promise<string>>()
 
-async function installDependencies(): Promise<void> {
+/** Returns the directory whose `node_modules` the commit uses. */
+async function provideDependencies(commit: string): Promise<string> {
+  for (const release of INSTALLED) {
+    const options = { deadlineMs: 10_000, cwd: repository, exitCodes: [0, 1] }
+    const { code } = await run("git", ["merge-base", "--is-ancestor", commit, release], options)
+    if (code === 0) return await installations.getOrInsertComputed(release, installDependencies)
+  }
+  return repository
+}
+
+async function installDependencies(release: string): Promise<string> {
+  const dir = join(releases, `dependencies-${release.slice(0, 7)}`)
   // npm writes this file last.
-  if (existsSync(join(releases, "node_modules", ".package-lock.json"))) return
-  mkdirSync(releases, { recursive: true })
+  if (existsSync(join(dir, "node_modules", ".package-lock.json"))) return dir
+  mkdirSync(dir, { recursive: true })
   for (const name of ["package.json", "package-lock.json"]) {
     const options = { deadlineMs: buildDeadlineMs, cwd: repository }
-    writeFileSync(join(releases, name), (await run("git", ["show", `${FORMAT_6_COMMIT}:${name}`], options)).stdout)
+    writeFileSync(join(dir, name), (await run("git", ["show", `${release}:${name}`], options)).stdout)
   }
-  await run("npm", ["ci", "--ignore-scripts", "--no-audit"], { deadlineMs: installDeadlineMs, cwd: releases })
+  await run("npm", ["ci", "--ignore-scripts", "--no-audit"], { deadlineMs: installDeadlineMs, cwd: dir })
+  return dir
 }
 
 /** Copies the bundle that `bin/run.mjs` has built, and changes limits in the copy. Another build would take much longer. */

@@ -17,9 +17,7 @@ export interface AgentFlags {
   readonly httpPort?: number
   readonly roles?: string | undefined
   readonly logFormat?: "pretty"
-  /** Omits the settings that version 0.4.0 rejects. */
-  readonly isReleased?: boolean
-  /** Further arguments. The default is `FIXED_MEMORY` and `NO_AUTOMATIC_GUESTS`, which the older releases do not accept. */
+  /** Further arguments. The default is `FIXED_MEMORY` and `NO_AUTOMATIC_GUESTS`. */
   readonly more?: readonly string[]
 }
 
@@ -28,15 +26,14 @@ export const NO_AUTOMATIC_GUESTS = ["--setting", "guest.listeners.auto.enable=fa
 
 /** Returns the arguments of `meridian`. A test that must go through the product's launcher uses them directly. */
 export const agentArguments = ({
-  isReleased = false,
-  more = [...FIXED_MEMORY, ...(isReleased ? [] : NO_AUTOMATIC_GUESTS)],
+  more = [...FIXED_MEMORY, ...NO_AUTOMATIC_GUESTS],
   ...flags
 }: AgentFlags): string[] => [
   "agent",
   ...Object.entries({ host: "127.0.0.1", ...flags }).flatMap(([name, value]) =>
     value === undefined ? [] : [`--${name.replaceAll(/[A-Z]/g, "-$&").toLowerCase()}`, String(value)]
   ),
-  ...(isReleased || isLoopback(flags.host ?? "127.0.0.1") ? [] : ["--setting", "allow.remote.anonymous.clients=true"]),
+  ...(isLoopback(flags.host ?? "127.0.0.1") ? [] : ["--setting", "allow.remote.anonymous.clients=true"]),
   ...more
 ]
 

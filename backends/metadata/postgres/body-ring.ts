@@ -11,8 +11,7 @@
  * - A part is opened only while it is empty, and for `postgresPartOpenMs`, so its bodies expire at about the same time.
  * - Without the ring, the permission to use it or an empty part, the entry is stored in its row.
  *
- * The ring has no schema version, because agents of the previous release refuse a version that they do not know. They
- * never read a stub, because `NewRow.isShortLived` needs a format level at which they have left.
+ * The ring has no schema version, so agents look for it.
  */
 import { firstWithin } from "#backends/metadata/first-within.ts"
 import { metadataStoreLimits } from "#backends/metadata/limits.ts"

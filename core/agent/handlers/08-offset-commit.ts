@@ -5,8 +5,7 @@
  * v10 uses topic ids instead of names. A missing partition or oversized metadata fails only that partition, while a
  * group error applies to all partitions. If a partition is listed twice, its last offset wins.
  *
- * v1 is handled as v2, which has the same response, and which a coordinator of 0.4.0 knows. Its timestamp is ignored,
- * so the retention of an offset starts when the offset is stored.
+ * The timestamp of v1 is ignored, so the retention of an offset starts when the offset is stored.
  */
 import { Effect } from "effect"
 import { errorCodes } from "#core/protocol/error-codes.ts"
@@ -67,12 +66,10 @@ export const offsetCommitApi = defineGroupApi({
 export const offsetCommit = groupHandler(
   offsetCommitApi,
   onGroup("Read", offsetCommitApi),
-  (services) => (request, received, access) => {
-    const context = received.apiVersion === 1 ? { ...received, apiVersion: 2 } : received
-    return access === FULL_ACCESS
+  (services) => (request, context, access) =>
+    access === FULL_ACCESS
       ? commitUnlessLate(services, offsetCommitApi, request, context)
       : commitAllowed(services, request, context, access)
-  }
 )
 
 /**

@@ -9,8 +9,6 @@ import { Effect } from "effect"
 import { changeItems } from "#core/log/commit-log.ts"
 import { brokerConfigsProblem, dynamicConfigByName } from "#core/config/broker-config.ts"
 import { type ConfigType } from "#core/config/config-definition.ts"
-import { CLIENT_LIMIT_CONFIGS, CLIENT_LIMITS_FORMAT } from "#core/config/client-limits.ts"
-import { hasFeature, missingFeatureText } from "#core/log/format/format-level.ts"
 import { groupConfigByName, groupConfigsProblem } from "#core/config/group-config.ts"
 import { ignoredProtectionProblem } from "#core/config/ignored-protections.ts"
 import { topicConfigByName } from "#core/config/topic-config.ts"
@@ -217,9 +215,6 @@ const brokerOf = (services: AgentServices, name: string, named: ReadonlySet<stri
       const problem = brokerConfigsProblem(change.after, scope, services.settings)
       if (problem !== undefined) return invalidRequest(problem)
       const set = new Map([...change.after].filter(([config]) => named.has(config)))
-      const early = CLIENT_LIMIT_CONFIGS.find((config) => set.has(config.name))
-      if (early !== undefined && !hasFeature(services.log.state, CLIENT_LIMITS_FORMAT))
-        return invalidRequest(missingFeatureText(CLIENT_LIMITS_FORMAT, early.name))
       const ignored = ignoredProtectionProblem(set, services.settings)
       return invalidConfig(ignored ?? placementProblem(services, DEFAULT_PLACEMENT_CONFIG, change)) ?? change.after
     }

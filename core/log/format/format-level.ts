@@ -15,7 +15,7 @@
 export const FORMAT_LEVEL = 8
 
 /** The level of the previous release. Agents run at no lower level, and migrate such a log first (core/log/migrate). */
-export const FORMAT_LEVEL_MIN = 6
+export const FORMAT_LEVEL_MIN = 7
 
 /** The levels that the replay of old rows depends on, because they allow an effect or change how one is applied. */
 export const FEATURE_LEVELS = {
@@ -57,8 +57,8 @@ export const FEATURE_LEVELS = {
 
   /** Every new sequencer writes an epoch marker, so a final statement can prove that the archive is complete. */
   epochMarkers: 7,
-  /** The database may store the entries with inline records apart from their rows (`NewRow.isShortLived`). */
-  shortLivedRows: 7
+  /** The log records whether the cluster enforces ACLs. */
+  recordedAclMode: 7
 } as const
 
 export type FeatureName = keyof typeof FEATURE_LEVELS

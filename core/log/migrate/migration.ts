@@ -2,7 +2,7 @@
  * Brings the log of a stopped cluster from any older format level to `FORMAT_LEVEL_MIN`. An agent runs this before it
  * becomes a member, so the sequencer, the background work and the request handlers never see a lower level.
  *
- * The migration is a single `format-raised` entry. The agent has already replayed the old rows, and old checkpoints,
+ * The migration is a single entry that raises the level. The agent has already replayed the old rows, and old checkpoints,
  * index pages and segments keep their decoders, so nothing is rewritten. The format raiser later adds the newest level.
  *
  * Invariants:
@@ -14,10 +14,11 @@
  */
 import { Effect, Schema } from "effect"
 import { type CommitLogError, failAfter } from "#core/log/commit-log.ts"
+import { ENFORCEMENT_RECORDED, mayEnforceAcls } from "#core/log/features/security/recorded-mode.ts"
 import { type LogEffect } from "#core/log/format/effect.ts"
 import { FORMAT_LEVEL_MIN } from "#core/log/format/format-level.ts"
 import { logLimits } from "#core/log/limits.ts"
-import { checkedEntry } from "#core/log/state/log-state.ts"
+import { checkedEntry, type LogState } from "#core/log/state/log-state.ts"
 import { FollowedLog } from "#core/log/tail/followed-log.ts"
 import { FORMAT_LEVEL_NOTE } from "#core/ports/format-note.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
@@ -34,16 +35,21 @@ export class OldAgentsRunning extends Schema.TaggedError<OldAgentsRunning>()("Ol
     return (
       `the commit log has format level ${this.formatLevel}, and agents of an older version are running (${namesText(this.agents)}). ` +
       "Stop all of them, and start this agent again: it then migrates the log. To upgrade without downtime, " +
-      `upgrade to 0.4.0 first, and wait until \`meridian status\` shows format level ${FORMAT_LEVEL_MIN}`
+      `upgrade one release at a time to 0.5.0, and wait until \`meridian status\` shows format level ${FORMAT_LEVEL_MIN}`
     )
   }
 }
 
 export const needsMigration = (state: { readonly formatLevel: number }): boolean => state.formatLevel < FORMAT_LEVEL_MIN
 
-/** Returns the effects that migrate the log. A recovery appends them to an old backup. */
-export const migrationOf = (state: { readonly formatLevel: number }): ReadonlyArray<LogEffect> =>
-  needsMigration(state) ? [{ kind: "format-raised", level: FORMAT_LEVEL_MIN }] : []
+/**
+ * Returns the effects that migrate the log. A recovery appends them to an old backup. The next agent may not be the one
+ * that has migrated the log, so the entry itself records that the cluster's ACLs may have been enforced.
+ */
+export const migrationOf = (state: LogState): ReadonlyArray<LogEffect> =>
+  needsMigration(state)
+    ? [{ kind: "format-raised", level: FORMAT_LEVEL_MIN }, ...(mayEnforceAcls(state) ? [ENFORCEMENT_RECORDED] : [])]
+    : []
 
 export const migrateLog = Effect.fnUntraced(function* (
   membershipTtlMs: number

@@ -15,7 +15,6 @@ import { type Clock, Effect, Latch, Result } from "effect"
 import { type CommitLogError, unavailable, withOutcome } from "#core/log/commit-log.ts"
 import { hasInlineRecords } from "#core/log/features/inline/inline-runs.ts"
 import { type CommitSegmentResult, isRefusedWhole } from "#core/log/features/segments/format.ts"
-import { hasFeature } from "#core/log/format/format-level.ts"
 import { type StateLimits } from "#core/log/state/state-size.ts"
 import { logLimits } from "#core/log/limits.ts"
 import { backoff } from "#core/log/retry.ts"
@@ -138,7 +137,7 @@ export class Pipeline {
       queue.putBack(submissions)
       return Effect.void
     }
-    const isShortLived = hasFeature(tail.state, "shortLivedRows") && decided.effects.some(hasInlineRecords)
+    const isShortLived = decided.effects.some(hasInlineRecords)
     const slot = writer.reserve(decided.entry, { epoch: tail.state.epoch, isShortLived }, this.flights.at(-1)?.slot.row)
     const runCount = decided.effects.reduce((count, effect) => count + ("runs" in effect ? effect.runs.length : 0), 0)
     const sentAtMs = this.nowMs

@@ -7,7 +7,6 @@
  */
 import { GiB } from "#core/model/byte-units.ts"
 import { sumOf } from "#core/model/collections/sum-of.ts"
-import { hasFeature } from "../format/format-level.ts"
 import { type Configs } from "../format/resource.ts"
 import { logLimits } from "../limits.ts"
 
@@ -66,16 +65,12 @@ export const sizeWith = (size: StateSize, growth: Partial<StateSize>, sign: 1 | 
   configBytes: size.configBytes + sign * (growth.configBytes ?? 0)
 })
 
-/** An agent below this level cannot decode the result `full` of a command that creates partitions. */
-const SIZE_LIMITS_FORMAT = { level: 7 }
-
 /** `state` is the log state or the sequencer's overlay. */
 export const hasRoomFor = (
-  state: { readonly size: StateSize; readonly formatLevel: number },
+  state: { readonly size: StateSize },
   limits: StateSize,
   growth: Partial<StateSize>
 ): boolean =>
-  !hasFeature(state, SIZE_LIMITS_FORMAT) ||
   (["topics", "partitions", "configBytes"] as const).every((part) => {
     const added = growth[part] ?? 0
     return added <= 0 || state.size[part] + added <= limits[part]

@@ -8,7 +8,6 @@
  */
 import { Effect } from "effect"
 import { type CommitLog } from "../commit-log.ts"
-import { hasFeature } from "../format/format-level.ts"
 import { type ConfigResource } from "../format/resource.ts"
 import { logLimits } from "../limits.ts"
 import { type LogState } from "../state/log-state.ts"
@@ -17,7 +16,6 @@ import { type LogClock } from "../tail/log-clock.ts"
 
 /** The key of a doubt is its index, and its value is `fromMs,behindMs,toMs`. */
 const DOUBTS: ConfigResource = { type: "broker", name: "clock-doubts" }
-const DOUBTS_FORMAT = { level: 7 }
 
 interface Doubt {
   readonly fromMs: number
@@ -52,7 +50,6 @@ export const noteClockDoubt = Effect.fnUntraced(function* (
   { state, submit }: Pick<CommitLog["Service"], "state" | "submit">,
   clocks: Clocks
 ) {
-  if (!hasFeature(state, DOUBTS_FORMAT)) return
   const changed = changedDoubts(doubtsOf(state), clocks)
   if (changed === undefined) return
   const configs = new Map(

@@ -72,7 +72,7 @@ export class Delegation {
       while ((current = this.choose()) !== undefined) {
         const reply = yield* this.request(current, task)
         if (reply === undefined) continue
-        for (const page of reply.lastPages ?? []) onWritten?.(page)
+        for (const page of reply.lastPages) onWritten?.(page)
         return reply.result
       }
       return yield* Effect.fail("no delegate")

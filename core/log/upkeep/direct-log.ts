@@ -10,7 +10,8 @@
 import { Effect, Result, Schema } from "effect"
 import { type CommitLog, type CommitLogError, failAfter, unavailable } from "#core/log/commit-log.ts"
 import { assertCommand, type ResultOf } from "#core/log/format/command.ts"
-import { FORMAT_LEVEL, FORMAT_LEVEL_MIN } from "#core/log/format/format-level.ts"
+import { type LogEffect } from "#core/log/format/effect.ts"
+import { FORMAT_LEVEL_MIN } from "#core/log/format/format-level.ts"
 import { logLimits } from "#core/log/limits.ts"
 import { needsMigration } from "#core/log/migrate/migration.ts"
 import { backoff } from "#core/log/retry.ts"
@@ -50,17 +51,18 @@ export const directLog: Effect.Effect<SecurityLog, CommitLogError | LogNotMigrat
 
 /**
  * Gives a new log its format level. An agent runs this before it joins the cluster and opens its ports, so a new cluster
- * has every feature from its first request on. The entry for the newest level also stores the defaults that only new
- * clusters have.
+ * has every feature from its first request on. The entry also stores the defaults that only new clusters have.
  *
  * A log is new if it has never had a sequencer. It then has no records, and nothing to roll back to. Any other log is
  * left to the migration and to format-raiser.ts. So is a log that already has members, because they may be older.
  */
 export const raiseFormatOfNewLog = Effect.fnUntraced(
-  function* (level: number): Effect.fn.Return<void, CommitLogError, FollowedLog> {
+  function* (
+    level: number,
+    defaults: ReadonlyArray<LogEffect> = [NEW_CLUSTER_DEFAULTS]
+  ): Effect.fn.Return<void, CommitLogError, FollowedLog> {
     const { store, tail, writer, logClock } = yield* FollowedLog
     const { state } = tail
-    const defaults = level === FORMAT_LEVEL ? [NEW_CLUSTER_DEFAULTS] : []
     const isDue = (): boolean => state.epoch === 0 && state.formatLevel < level
     for (let attempt = 1; isDue(); attempt += 1) {
       // The log is read after the members, so that it includes the entry of any member that has raised the level.

@@ -27,7 +27,8 @@ import {
 import { type Command, type ResultOf } from "../format/command.ts"
 import { packIdOf } from "../features/inline/format.ts"
 import { type LogEffect } from "../format/effect.ts"
-import { migrationOf, needsMigration } from "../migrate/migration.ts"
+import { hasFeature } from "#core/log/format/format-level.ts"
+import { migrationOf } from "../migrate/migration.ts"
 import { decide } from "../sequencer/decide.ts"
 import { cutPagesAfter } from "../tail/bulk-pages.ts"
 import { type LogTail } from "../tail/log-tail.ts"
@@ -215,7 +216,7 @@ const buildIdSkips = (state: LogState, count: number): ReadonlyArray<LogEffect> 
   const { clusterId, nextProducerId: first } = state
   const skip = { kind: "producer-ids-allocated", first, count } as const
   if (state.configsOf(PRODUCER_IDS_RESOURCE).size > 0) return [skip]
-  const ambiguous = needsMigration(state) ? [skip] : []
+  const ambiguous = hasFeature(state, "switchedProducers") ? [] : [skip]
   const { effects, base } = buildMoveToBase({ clusterId, nextProducerId: first + ambiguous.length * count })
   return [...ambiguous, ...effects, { ...skip, first: base }]
 }

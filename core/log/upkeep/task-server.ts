@@ -72,7 +72,7 @@ export class TaskServer {
     return after === undefined ? { kind: "done", result, lastPages } : failed(after)
   })
 
-  /** A sequencer of an older version does not look for the lists, so they must not go to a replaced primary. */
+  /** The sequencer would not find what this agent writes to a replaced primary, and would delegate the flush again. */
   private isOnOtherPrimary({ seq, nonce, task }: TaskRequest): Effect.Effect<boolean, MetadataError> {
     const { store, tail } = this.parts
     const { shard, formatLevel } = tail.state

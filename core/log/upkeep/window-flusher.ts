@@ -157,8 +157,8 @@ export class WindowFlusher {
   })
 
   /**
-   * The last page of a write normally proves the whole write. Lists, and the shares of older agents, have no reported
-   * pages. In the first flush of an epoch or on a new database server, a page may be from another agent, which divided
+   * The last page of a write normally proves the whole write. Lists have no reported pages.
+   * In the first flush of an epoch or on a new database server, a page may be from another agent, which divided
    * the window differently. In those cases, the check looks for everything that the task writes.
    */
   private planChecks({ tasks }: Flush, serverId: string, noteTime: Check): Array<Check> {

@@ -5,7 +5,7 @@
  * response may take minutes, and does not wait for earlier responses. NOT_COORDINATOR means that nothing was done,
  * because the receiver is not the coordinator in this `epoch` or a later one. The sender has already checked the
  * permissions of `principal`. Agents without authentication send no principal. Only TxnOffsetCommit uses `seen_seq`.
- * Only offset commits have an `origin`. `seq` is the last row that the coordinator has applied. Agents of 0.4.0 omit it.
+ * Only offset commits have an `origin`. `seq` is the last row that the coordinator has applied.
  */
 import { api, bytes, int16, int32, int64, string, struct } from "#core/protocol/schema.ts"
 import { ANONYMOUS } from "#core/security/rules/principal.ts"

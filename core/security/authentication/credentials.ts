@@ -8,8 +8,8 @@
  *
  * The mark `separate` is for a credential that was set on its own, through Kafka's API or in the Kafka cluster that it was
  * imported from. It becomes `replaced` when the user's other credential is set or deleted later, and PLAIN then ignores the
- * credential. Unmarked credentials of a user are one password, as `meridian users set` stores it. Agents of format level 6
- * ignore the marks and write none.
+ * credential. Unmarked credentials of a user are one password, as `meridian users set` stores it. Credentials from before
+ * format level 7 have no marks.
  */
 import { randomBytes } from "node:crypto"
 import { logLimits } from "#core/log/limits.ts"

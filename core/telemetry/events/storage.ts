@@ -73,9 +73,6 @@ export const STORAGE_EVENTS = {
   ),
   "gc.failed": warning("garbage collection is failing: the segments of deleted records stay in the buckets"),
   "compaction.failed": warning("could not compact a partition; retrying"),
-  "compaction.postponed": info(
-    "a partition with gzip, snappy or zstd batches is not compacted until the cluster has format level 7"
-  ),
   "rewrite.planning_failed": warning("could not plan the merging, compaction or move of segments"),
   "rewrite.write_failed": warning("could not write the output segments of a merge, compaction or move in this region"),
   "rewrite.swap_failed": warning(

@@ -65,7 +65,6 @@ export const promotionFindings = (
   ]
 }
 
-/** The step is `inspect`, because the command of 0.4.0 cannot print a step that it does not know. */
 export const differenceFindings = (differences: ReadonlyArray<Difference> | null): ReadonlyArray<Finding> => {
   if (differences === null) return blocking("wait", ["the clusters have not been compared yet"])
   const blocker = blockerOf(differences)

@@ -1,6 +1,5 @@
 /** What `mirror apply` and `mirror promote` check for a mirror with schemas. */
 import { Effect } from "effect"
-import { hasFeature, missingFeatureText } from "#core/log/format/format-level.ts"
 import { monotonicMs } from "#core/runtime/monotonic.ts"
 import { type MirrorDocument } from "../document/mirror-document.ts"
 import { type Failure } from "../mirror-error.ts"
@@ -13,13 +12,9 @@ import { schemaLimits } from "./limits.ts"
 import { requestPass } from "./schema-task.ts"
 import { SIDES } from "./schemas-section.ts"
 
-/** An older agent would ignore the whole mirror. */
-const SCHEMAS_FORMAT = { level: 7 }
-
 /** The registries are not contacted, because one that is down must not delay the copy of the records. */
-export const schemasProblem = ({ log, settings }: MirrorServices, { schemas }: MirrorDocument): string | undefined => {
+export const schemasProblem = ({ settings }: MirrorServices, { schemas }: MirrorDocument): string | undefined => {
   if (schemas === undefined) return undefined
-  if (!hasFeature(log.state, SCHEMAS_FORMAT)) return missingFeatureText(SCHEMAS_FORMAT, "`schemas`")
   const problems = SIDES.flatMap(
     (side) => forbiddenRegistry(schemas[side], settings.mirrorSecrets)?.replace(/^/, `schemas.${side}.`) ?? []
   )

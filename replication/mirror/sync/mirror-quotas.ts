@@ -25,7 +25,6 @@ import {
   quotasIn
 } from "#core/config/client-quota.ts"
 import { type CommitLog } from "#core/log/commit-log.ts"
-import { hasFeature, missingFeatureText } from "#core/log/format/format-level.ts"
 import { type LogState } from "#core/log/state/log-state.ts"
 import { type Precondition } from "#core/log/submit-while.ts"
 import { auditChange } from "#core/security/authorization/change-audit.ts"
@@ -40,9 +39,6 @@ import { type NotCarried } from "./carried-configs.ts"
 
 type Configs = ReadonlyMap<string, string>
 type QuotaDocument = Pick<MirrorDocument, "name" | "quotas">
-
-/** Older agents would describe the owner as a quota, and would not remove it. */
-const COPIED_QUOTAS_FORMAT = { level: 7 }
 
 /** Fails with `isUnsupported` before Kafka 2.6, and with `Refused` without DescribeConfigs on the cluster. */
 export const readSourceQuotas = (source: Cluster): Effect.Effect<ReadonlyArray<EntityQuotas>, ClusterError> =>
@@ -133,10 +129,8 @@ const enforcementProblem = (entity: QuotaEntity, key: string, value: number): st
     : "this cluster does not enforce it"
 
 /** Reads the quotas for a mirror whose document has `quotas`, or explains why it cannot copy them. */
-export const surveyQuotas = ({ source, log }: OpenMirror): Effect.Effect<ReadonlyArray<EntityQuotas>, Failure> => {
+export const surveyQuotas = ({ source }: OpenMirror): Effect.Effect<ReadonlyArray<EntityQuotas>, Failure> => {
   const refusal = (why: string): MirrorError => new MirrorError({ message: `${why}; or remove \`quotas\`` })
-  if (!hasFeature(log.state, COPIED_QUOTAS_FORMAT))
-    return Effect.fail(refusal(missingFeatureText(COPIED_QUOTAS_FORMAT, "copying quotas")))
   return Effect.mapError(readSourceQuotas(source), (error) => {
     if (isUnsupported(error)) return refusal("the source cannot list its quotas: upgrade it to Kafka 2.6 or later")
     const fix = "the mirror's user needs the DescribeConfigs permission on the cluster"

@@ -17,7 +17,7 @@ import { bytesOf } from "#core/model/memory/copy-bytes.ts"
 import { someBatch, walkBatches } from "#core/records/batch-header.ts"
 import { type Entropy } from "#core/ports/entropy.ts"
 import { Metrics } from "#core/telemetry/metrics.ts"
-import { AWAITS_KEPT_CODECS, awaitsKeptCodecs, type RewriteKind, type RewriteTools, unfit } from "../rewrite-kind.ts"
+import { type RewriteKind, type RewriteTools, unfit } from "../rewrite-kind.ts"
 import { fillKeyMap, KeyMaps, type Mapping } from "./key-maps.ts"
 import { makePlanner, type PlannerOptions } from "./planner.ts"
 import { type RewritePiece } from "#core/log/state/generations.ts"
@@ -88,7 +88,6 @@ const makeCleaner = Effect.fnUntraced(function* (
   }
   const rules = { startOffset, dirtyOffset, endOffset, expiredMs, deleteHorizonMs }
   return Effect.fnUntraced(function* (piece: RewritePiece, chunks: ReadonlyArray<Buffer>, target: Buffer) {
-    if (awaitsKeptCodecs(tools.state, chunks)) return yield* unfit(AWAITS_KEPT_CODECS)
     if (unmarked?.isComplete === false && chunks.some((chunk) => someBatch(chunk, isMarker))) {
       unmarked.continueFrom(yield* transactions.readEarlier(tools, start))
     }

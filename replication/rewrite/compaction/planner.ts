@@ -17,7 +17,7 @@ import {
   type Pass,
   type Times
 } from "#core/log/features/rewrites/compaction-pass.ts"
-import { inReads, piecesWithin } from "../stored-runs.ts"
+import { piecesWithin } from "../stored-runs.ts"
 import { effectiveTopicConfig } from "#core/config/topic-config.ts"
 import { firstUnfedOffsetOf } from "#core/log/features/feeds/feed-progress.ts"
 import { type LogState, type PartitionState, type RunRef, type TopicState } from "#core/log/state/log-state.ts"
@@ -26,17 +26,9 @@ import { logEvent } from "#core/telemetry/log-events.ts"
 import { NO_CONFIGS } from "#core/log/state/topic-log.ts"
 import { isMirrored } from "#core/log/features/ownership/topic-ownership.ts"
 import { bucketSetOfTopic } from "#core/model/topic-placement.ts"
-import { hasFeature } from "#core/log/format/format-level.ts"
 import { ALL_BROKERS } from "#core/log/format/resource.ts"
 import { pauseAfter } from "#core/model/backoff.ts"
-import {
-  awaitsKeptCodecs,
-  KEPT_CODECS,
-  type OutputDraft,
-  type PlannerShare,
-  type RewriteTools,
-  unfit
-} from "../rewrite-kind.ts"
+import { type OutputDraft, type PlannerShare, type RewriteTools, unfit } from "../rewrite-kind.ts"
 import { fillKeyMap, isFilled, type KeyMaps, type MappedPass, type Mapping } from "./key-maps.ts"
 import { LargePasses } from "./large-passes.ts"
 import { cleanBytesOf, lastPass, unfinishedPass } from "./progress.ts"
@@ -56,8 +48,6 @@ const makeState = (maps: KeyMaps, { keysMax }: PlannerOptions) => ({
   maps,
   surveys: new WeakMap<PartitionState, Survey>(),
   attempts: new Map<PartitionState, Attempt>(),
-  /** The partitions whose compaction waits for `KEPT_CODECS`. */
-  postponed: new WeakSet<PartitionState>(),
   /** The compaction pass that is allowed to have a large key map. A leader allows only one at a time. */
   large: undefined as Pick<MappedPass, "partition" | "generation"> | undefined,
   largePasses: new LargePasses(),
@@ -182,7 +172,6 @@ const takeTurn = Effect.fnUntraced(function* (planner: Planner, tools: Tools, pa
   const settings = settingsOf(tools.state, partition.topic)
   const before = planner.attempts.get(partition)
   if (settings === undefined || tools.isMoving(partition)) return undefined
-  if (planner.postponed.has(partition) && !hasFeature(tools.state, KEPT_CODECS)) return undefined
   if (before !== undefined && tools.nowMs() < before.retryAtMs) return undefined
   const progress = progressOf(partition)
   const step = yield* Effect.result(nextPlan(planner, tools, partition, settings))
@@ -218,7 +207,7 @@ const nextPlan = Effect.fnUntraced(function* (
     if (pass.keyCount > compactionLimits.keysSmallMax && !claimLarge(planner, tools, { partition, generation }))
       return undefined
     const step = { generation, nextOffset, pass: nextStep(pass, config, times()) }
-    return yield* draftPlan(planner, tools, partition, settings, step)
+    return yield* draftPlan(tools, partition, settings, step)
   }
   const last = lastPass(partition)
   const generation = nextGeneration(partition)
@@ -237,7 +226,7 @@ const nextPlan = Effect.fnUntraced(function* (
   if (mapped === undefined) return "later"
   const ends = { endOffset: cleanedEndOf(mapped, partition.highWatermark), goalOffset: endOffset }
   const pass = firstStep(last?.pass, { ...mapped, ...ends }, config, times())
-  return yield* draftPlan(planner, tools, partition, settings, { generation, nextOffset: 0, pass })
+  return yield* draftPlan(tools, partition, settings, { generation, nextOffset: 0, pass })
 })
 
 const claimLarge = (planner: Planner, tools: Tools, pass: NonNullable<Planner["large"]>): boolean => {
@@ -272,7 +261,6 @@ const mapDirty = Effect.fnUntraced(function* (
 
 /** Drafts the plan that continues the pass from its current offset. */
 const draftPlan = Effect.fnUntraced(function* (
-  planner: Planner,
   tools: RewriteTools,
   partition: PartitionState,
   settings: TopicSettings,
@@ -283,15 +271,6 @@ const draftPlan = Effect.fnUntraced(function* (
   const most = { bytesMax: compactionLimits.planBytes, runsMax: compactionLimits.planRuns }
   const [stored = []] = yield* tools.loadStoredRuns([{ partition, fromOffset, toOffset: pass.endOffset, ...most }])
   if (stored.length === 0) return yield* unfit(`the index page of offset ${fromOffset} is unusable`)
-  for (const runs of hasFeature(tools.state, KEPT_CODECS) ? [] : inReads(stored.map(({ run }) => run))) {
-    if (!(yield* Effect.scoped(Effect.map(tools.read(runs), (chunks) => awaitsKeptCodecs(tools.state, chunks)))))
-      continue
-    planner.postponed.add(partition)
-    planner.large = planner.large?.partition === partition ? undefined : planner.large
-    yield* planner.maps.dropWhere((mapping) => mapping.partition === partition)
-    yield* logEvent("compaction.postponed", { topic: partition.topic.name, partition: partition.partition })
-    return undefined
-  }
   const pieces = piecesWithin(settings, { partition, generation }, stored)
   return { parameters: parametersOf(pass, partition.logStartOffset), slices: [pieces] } satisfies OutputDraft
 })

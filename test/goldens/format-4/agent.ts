@@ -37,7 +37,10 @@ export interface ClusterState {
 export interface GoldenAgent {
   readonly port: number
   readonly saslPort: number
+  readonly peerPort: number
   readonly client: KafkaClient
+  /** Freezes the agent during the work, so that a copy of its files is what a kill would leave. */
+  readonly whilePaused: (work: () => void) => void
   readonly stop: () => Promise<void>
 }
 
@@ -89,7 +92,12 @@ export async function startAgent(
       await stop(running)
       rmSync(topology, { force: true })
     }
-    return { port, saslPort, client, stop: stopAgent }
+    const whilePaused = (work: () => void): void => {
+      running.kill("SIGSTOP")
+      using _ = { [Symbol.dispose]: () => void running.kill("SIGCONT") }
+      work()
+    }
+    return { port, saslPort, peerPort, client, whilePaused, stop: stopAgent }
   } catch (error) {
     await stop(running)
     throw error

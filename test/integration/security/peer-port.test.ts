@@ -22,9 +22,11 @@ it.live("a new cluster admits only a peer that has the database's secret", () =>
     const { log } = yield* startAgent({ name: "a", region: REGIONS[0], settings: settingsOf({}), metadata, stores })
     const peer = { host: "127.0.0.1", port: (yield* metadata.agents)[0]!.peerPort, self: CLIENT }
     const greet = (security: PeerSecurity) => connect({ ...peer, clusterId: log.state.clusterId!, security })
-    assert.strictEqual((yield* Effect.flip(greet({ mode: "offer" }))).reason, "Denied")
+    assert.strictEqual((yield* Effect.flip(greet({ mode: "offer" }))).reason, "Closed")
+    const guess = { mode: "offer", databaseSecret: () => Buffer.alloc(32) } as const
+    assert.strictEqual((yield* Effect.flip(greet(guess))).reason, "Denied")
     const secret = Buffer.from((yield* metadata.readCheckpointChunk(SECRET_ROW))!)
-    const member = yield* greet({ mode: "offer", databaseSecret: { current: () => secret, isRequired: () => true } })
+    const member = yield* greet({ mode: "offer", databaseSecret: () => secret })
     assert.strictEqual(member.peer.name, "a")
   }).pipe(Effect.provide(loopback))
 )
@@ -38,11 +40,11 @@ it.effect("agents that start together agree on a secret, and on a new one after 
       readCheckpointChunk: (at: typeof SECRET_ROW) => Effect.tap(metadata.readCheckpointChunk(at), Effect.yieldNow)
     }
     const start = Layer.build(Layer.fresh(secretLayer)).pipe(
-      Effect.provideService(FollowedLog, { store, tail: { state: { formatLevel: 7 } } } as never),
+      Effect.provideService(FollowedLog, { store } as never),
       Effect.map((context) => Context.get(context, PeerSecurity).databaseSecret!)
     )
     const agents = yield* Effect.all([start, start], { concurrency: 2 })
-    const secrets = () => [...new Set(agents.map(({ current }) => current().toString("hex")))]
+    const secrets = () => [...new Set(agents.map((current) => current().toString("hex")))]
     const before = secrets()
     assert.lengthOf(before, 1)
     yield* metadata.deleteCheckpoints({ shard: SECRET_ROW.shard, before: 2, which: "all" })

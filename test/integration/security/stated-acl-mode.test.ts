@@ -18,7 +18,7 @@ it.live("an agent without acl.mode starts only after a production agent has stat
     const grouped = yield* start("grouped", { "acl.mode": "off" }, { name: "reports", isReadOnly: false })
     yield* grouped.log.barrier
     const { message } = yield* Effect.flip(start("unstated", {}))
-    assert.match(message, /has been enforcing ACLs: add `acl.mode: enforce`.*`acl.mode: off`/)
+    assert.match(message, /may have been enforcing ACLs: add `acl.mode: enforce`.*`acl.mode: off`/)
     yield* start("open", { "acl.mode": "off" })
     yield* untilEffect("the record is removed", () => recorded() === undefined)
     yield* start("unstated", {})

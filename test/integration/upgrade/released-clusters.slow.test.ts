@@ -1,9 +1,8 @@
 // Goal: the clusters that the releases of formats 4 to 7 wrote open unchanged, and their clients continue.
 // Method: one agent of the current program runs on a copy of the data in test/goldens. Everything that clients can read is compared with
 // what the released program returned.
-import { mkdirSync, readFileSync } from "node:fs"
+import { cpSync, readFileSync } from "node:fs"
 import { join } from "node:path"
-import { fileURLToPath } from "node:url"
 import { Effect } from "effect"
 import { assert, it, onTestFinished } from "vitest"
 import * as tcpConnector from "#backends/network/tcp-connector.ts"
@@ -11,7 +10,6 @@ import { connect } from "#core/client/connection.ts"
 import { Metadata } from "#core/protocol/api/03-metadata.ts"
 import { errorCodes, errorName } from "#core/protocol/error-codes.ts"
 import { buildBatch } from "#core/records/build-batch.ts"
-import { unpack } from "../../goldens/format-1/archive.ts"
 import { createTopic } from "../../goldens/format-1/history.ts"
 import { type Expected, type GoldenAgent, mirrorCommand, readState, startAgent } from "../../goldens/format-4/agent.ts"
 import { missingFeatures, USERS } from "../../goldens/format-4/features.ts"
@@ -29,8 +27,7 @@ import { until } from "../../support/until.ts"
 import { type KafkaClient } from "../kafka-client.ts"
 import { beat } from "./released-data.ts"
 import { endTransaction, produce } from "../requests.ts"
-
-const goldens = fileURLToPath(new URL("../../goldens", import.meta.url))
+import { goldens, unpacked } from "./stored-clusters.ts"
 
 /** Authenticates, and returns the topics that the user's ACLs show. */
 const topicsVisibleTo = (port: number, { user, password, mechanism }: Required<Omit<TestUser, "iterations">>) =>
@@ -46,13 +43,6 @@ const append = async (client: KafkaClient, name: string): Promise<number | strin
   const records = buildBatch({ records: [{ key: Buffer.from("key"), value: null }], timestampMs: Date.now() })
   const { errorCode, baseOffset } = await client.produce(name, records)
   return errorCode === errorCodes.NONE ? baseOffset : errorName(errorCode)
-}
-
-const unpacked = async (archive: string): Promise<string> => {
-  const dir = join(temporaryDirectory(), "cluster")
-  mkdirSync(dir)
-  await unpack(join(goldens, archive), dir)
-  return dir
 }
 
 const readExpected = (folder: string): unknown =>
@@ -188,4 +178,20 @@ it.for([
     await Format7.readRestrictedNames(client),
     expected.restrictedNames ?? { names: [], matched: 0 }
   )
+})
+
+it("after the migration, the archive of 5021417 is complete only once the new agent has stopped", async () => {
+  const dir = await unpacked("format-6/sqlite.tar.zst")
+  const rebuild = async (of: string, ...flags: ReadonlyArray<string>): Promise<string> => {
+    deleteSqlite(of)
+    return (await metadata(["rebuild", "--config", join(of, "topology.yaml"), ...flags], [0, 1])).text
+  }
+  const agent = await start(bundle, dir)
+  const offset = await append(agent.client, "bulk")
+  const killed = temporaryDirectory()
+  agent.whilePaused(() => cpSync(dir, killed, { recursive: true }))
+  await agent.stop()
+  assert.match(await rebuild(killed, "--dry-run"), /^incomplete after .*: the last sequencer/m)
+  assert.match(await rebuild(dir, "--accept"), /^complete: /m)
+  assert.strictEqual(await append((await start(bundle, dir)).client, "bulk"), Number(offset) + 1)
 })

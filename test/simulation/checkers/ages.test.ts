@@ -14,7 +14,6 @@ const removeAfter = (periods, agentAheadMs = 2 * HOUR_MS) => {
   let nowMs = 0
   const ages = new Ages({ keepsMs: HOUR_MS, nowMs: () => nowMs, clockErrors })
   ages.agentClockIsAhead(agentAheadMs)
-  ages.applied({ kind: "format-raised", level: 7 }, 0)
   ages.applied({ kind: "offsets-committed", groupId }, 1)
   for (const [durationMs, aheadMs] of [[10_000, 0], ...periods]) {
     clockErrors.push({ atMs: nowMs, aheadMs })

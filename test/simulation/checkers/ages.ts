@@ -3,8 +3,7 @@
  * offsets of inactive groups.
  *
  * No single clock excuses an early deletion. An error counts only as far as an agent's clock has had it too, and only if
- * the database's clock has had it for long enough. Below format level 7, the log cannot record that the database's clock
- * was behind, so that error counts alone.
+ * the database's clock has had it for long enough.
  */
 import { type LogEffect } from "#core/log/format/effect.ts"
 import { logLimits } from "#core/log/limits.ts"
@@ -31,8 +30,6 @@ export class Ages {
   readonly #committedAtMs = new Map<string, number>()
   /** The errors of agents' clocks, starting with none. */
   readonly #agentErrorsMs = [0]
-  /** When the log reached format level 7. */
-  #protectedFromMs = Infinity
   recordsDeleted = 0
   offsetsDeleted = 0
 
@@ -53,9 +50,7 @@ export class Ages {
   }
 
   applied(effect: LogEffect, seq: number): void {
-    if (effect.kind === "format-raised" && effect.level >= 7) {
-      this.#protectedFromMs = Math.min(this.#protectedFromMs, this.#options.nowMs())
-    } else if (effect.kind === "offsets-committed" && isPasser(effect.groupId)) {
+    if (effect.kind === "offsets-committed" && isPasser(effect.groupId)) {
       this.#committedAtMs.set(effect.groupId, this.#options.nowMs())
     } else if (effect.kind === "offsets-removed" && isPasser(effect.groupId)) {
       this.offsetsDeleted++
@@ -69,7 +64,7 @@ export class Ages {
     const ageMs = nowMs() - sinceMs
     const { mostMs, leastMs } = persistentErrors(clockErrors, nowMs())
     const aheadMs = Math.min(mostMs, Math.max(...this.#agentErrorsMs))
-    const behindMs = Math.min(-leastMs, sinceMs < this.#protectedFromMs ? Infinity : -Math.min(...this.#agentErrorsMs))
+    const behindMs = Math.min(-leastMs, -Math.min(...this.#agentErrorsMs))
     if (ageMs + aheadMs + behindMs >= keepsMs - DOUBT_MS) return
     throw new CheckFailed("kept-long-enough", "something is deleted before its time", { ...what, ageMs, keepsMs })
   }

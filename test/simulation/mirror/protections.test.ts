@@ -2,13 +2,9 @@
  * Goal: a mirror copies and forwards only while this cluster protects the records at least as well as the source.
  * Method: scripts on simulated agents and a simulated source.
  */
-import { Effect, Layer } from "effect"
 import { assert, describe, it } from "vitest"
-import { defaultSettings } from "#core/config/settings.ts"
-import { FollowedLog } from "#core/log/tail/followed-log.ts"
 import { mirrorIn, mirrorResource } from "#replication/mirror/mirrors-in-log.ts"
 import { identityProblem } from "#replication/mirror/source/source-identity.ts"
-import * as UpgradeCheck from "#replication/mirror/upgrade-check.ts"
 import { hostName, REGIONS } from "../cluster/regions.ts"
 import { ScriptedMirror } from "./scripted-mirror.ts"
 
@@ -16,11 +12,7 @@ const [INLINE, PLACEMENT, PIN] = ["meridian.inline", "meridian.placement", `loca
 
 const LOGIN = { protocol: "SASL_PLAINTEXT", mechanism: "PLAIN", username: "u", password: "${env:MIRROR_A}" }
 
-const start = (settings = {}, plan = {}) => {
-  const m = new ScriptedMirror(settings, plan)
-  m.until("the cluster has the newest format", () => m.state.formatLevel >= 7)
-  return m
-}
+const start = (settings = {}, plan = {}) => new ScriptedMirror(settings, plan)
 
 const restrictionsOf = (m, name) => [INLINE, PLACEMENT].map((key) => m.state.topicByName(name)?.configs.get(key))
 const isPaused = (m) => mirrorIn(m.state.configsOf(mirrorResource("old"))).isPaused
@@ -128,44 +120,4 @@ it("an agent whose own settings lack the consent neither forwards as the mirror'
 it("a suggested command quotes the source's cluster id", () => {
   const state = { configsOf: () => new Map([["clusterId", "known"]]) }
   assert.include(identityProblem(state, "old", { clusterId: "a; b", topics: [] }), "--replace-source='a; b' FILE")
-})
-
-it("the first agent of an upgrade refuses to start if it would stop a mirror", () => {
-  const m = start()
-  m.topic("orders")
-  m.apply()
-  m.until("the topic exists", () => m.endOf("orders") === 0)
-  const [configsOf, topics] = [new Map(m.state.configsOf(mirrorResource("old"))), m.state.topics()]
-  const checkPlacement = () => "there is no such region"
-  const problemsOf = (formatLevel, settings = {}, agentGroup?) => {
-    const state = {
-      formatLevel,
-      configured: () => [mirrorResource("old")],
-      configsOf: () => new Map(configsOf),
-      topics: () => topics
-    }
-    const { process } = m.cluster.agents[0]
-    const layer = UpgradeCheck.layer({ ...defaultSettings, ...settings }, checkPlacement, agentGroup).pipe(
-      Layer.provide([Layer.succeed(FollowedLog, { tail: { state } }), m.cluster.network.layerOf(process)])
-    )
-    return m.run(
-      Effect.match(Effect.scoped(Layer.build(layer)), {
-        onFailure: (error) => error.problems.join(),
-        onSuccess: () => ""
-      })
-    )
-  }
-  assert.strictEqual(problemsOf(6), "")
-  m.source.acls = []
-  m.source.topics.get("orders").configs.set(PLACEMENT, "local:mars")
-  assert.match(problemsOf(6), /add old:read to .*topic orders: the source pins it to mars/)
-  assert.notMatch(problemsOf(6, { mirrorOpenAccess: "old:write" }), /old:read/)
-  assert.strictEqual(problemsOf(7), "")
-  assert.strictEqual(problemsOf(6, {}, { name: "reports", isReadOnly: true }), "")
-  assert.include(problemsOf(6, {}, { name: "jobs", isReadOnly: false }), "old:read", "this agent forwards writes")
-  const document = JSON.parse(configsOf.get("document"))
-  configsOf.set("document", JSON.stringify({ ...document, source: { bootstrap: "a:9092", security: LOGIN } }))
-  assert.match(problemsOf(6), /add env:MIRROR_A@a:9092 to .*requires authentication/)
-  configsOf.set("document", JSON.stringify({ ...document, source: { bootstrap: "old-1:1" } }))
-  assert.strictEqual(problemsOf(6), "", "a source that does not respond refuses nothing")
 })

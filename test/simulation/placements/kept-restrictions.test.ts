@@ -19,7 +19,6 @@ const submitTopic = (m, number, configs) =>
 
 const start = (configs: object = RESTRICTED) => {
   const m = new ScriptedMirror()
-  m.until("names keep restrictions", () => m.state.formatLevel >= 7)
   submitTopic(m, 1, configs)
   return m
 }

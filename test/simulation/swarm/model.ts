@@ -83,7 +83,7 @@ export class Model {
   }
   readonly #swarm: Swarm
   readonly #pins = new Map<string, Pin>()
-  /** The names whose last topic had opted out of inline writes, since format level 7. */
+  /** The names whose last topic had opted out of inline writes. */
   readonly #optOuts = new Set<string>()
   readonly #mirrorTopicIds = new Set<string>()
   /** The first entry in which a mirror has copied or reserved each name. */
@@ -332,7 +332,7 @@ export class Model {
     if (this.#mirrorTopicIds.has(topicId)) this.owners.set(name, configs.has(MIRROR_CONFIG) ? "source" : "meridian")
     const [placement, region] = [placementText(placementOf(configs)), pinnedRegionOf(configs)]
     if (placement === "async") this.everAsync.add(name)
-    if (configs.get("meridian.inline") === "false" && this.state.formatLevel >= 7) this.#optOuts.add(name)
+    if (configs.get("meridian.inline") === "false") this.#optOuts.add(name)
     else this.#optOuts.delete(name)
     const isRequested = this.requested.placements.some(
       (each) =>
@@ -346,7 +346,7 @@ export class Model {
   /** The name keeps its pin. The deleted records get a pin of their own, because an undelete can take them to another name. */
   #deleted(name: string): void {
     const pin = this.#pins.get(name)
-    if (pin !== undefined && this.state.formatLevel >= 7) this.#pins.set(name, { ...pin })
+    if (pin !== undefined) this.#pins.set(name, { ...pin })
     if (pin !== undefined) pin.isLifted = true
   }
 

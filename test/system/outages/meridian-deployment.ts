@@ -80,7 +80,9 @@ export async function startMeridian(
     REGIONS.map((region) => hostOf(region)),
     dir
   )
-  const agents = REGIONS.flatMap((region) => AGENT_NUMBERS.map((number) => new Agent(dir, region, number, bundles)))
+  const agents = REGIONS.flatMap((region) =>
+    AGENT_NUMBERS.map((number) => new Agent(dir, region, number, bundles.first))
+  )
   const agentsOf = (region: Region): Agent[] => agents.filter((agent) => agent.region === region)
   const regionCommand = (verb: string): string[] => [
     bundles.present,
@@ -95,8 +97,7 @@ export async function startMeridian(
   const endpoints = REGIONS.map((region) => ({ region, url: database.urlOf(hostOf(region)) }))
   writeFileSync(join(dir, "topology.yaml"), JSON.stringify({ ...TOPOLOGY, metadata: { endpoints } }))
   await Promise.all(agents.map((agent) => agent.start()))
-  // An agent of the previous release does not know the database's failover.
-  if (patroni === "fastest" && bundles.first === bundles.present) await agents[0]!.untilWritesWouldContinue()
+  if (patroni === "fastest") await agents[0]!.untilWritesWouldContinue()
   return {
     database,
     agents: agents.map(({ region, number }) => ({
@@ -179,19 +180,17 @@ class Agent {
   readonly logFile: string
   readonly #config: string
   readonly #address: string
-  readonly #presentBundle: string
   bundle: string
   process!: Running
 
-  constructor(dir: string, region: Region, number: number, bundles: MeridianOptions["bundles"]) {
+  constructor(dir: string, region: Region, number: number, bundle: string) {
     this.region = region
     this.number = number
     this.name = `${region}-${number}`
     this.logFile = join(dir, `agent-${this.name}.log`)
     this.#config = join(dir, "topology.yaml")
     this.#address = hostOf(region, number).address
-    this.#presentBundle = bundles.present
-    this.bundle = bundles.first
+    this.bundle = bundle
   }
 
   /** Returns when the agent is ready. The niceness applies until then. */
@@ -199,11 +198,7 @@ class Agent {
     const { region, name, logFile } = this
     const flags = { config: this.#config, region, name, host: this.#address, logFormat: "pretty" } as const
     const env = { AWS_ACCESS_KEY_ID: ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY: SECRET_ACCESS_KEY }
-    this.process = startAgentProcess(
-      this.bundle,
-      { ...flags, isReleased: this.bundle !== this.#presentBundle },
-      { logFile, env, network: region }
-    )
+    this.process = startAgentProcess(this.bundle, flags, { logFile, env, network: region })
     setNiceness(this.process.child, niceness)
     await until(`${name} is ready`, DEADLINE_MS, async () => (await this.#get("ready")) ?? (await sleep(READY_POLL_MS)))
     setNiceness(this.process.child, NORMAL_NICENESS)

@@ -10,7 +10,7 @@ import { eachLine, run, stop } from "../../peers/child-process.ts"
 import { CLIENT_LIBRARIES } from "../../peers/outage-clients/outage-clients.ts"
 import { startInOwnNetwork } from "../../peers/own-network.ts"
 import { installPatroni, type PatroniSettings } from "../../peers/postgres/patroni.ts"
-import { FORMAT_6_COMMIT, presentMeridian, releasedMeridian } from "../../peers/released-meridian.ts"
+import { FORMAT_7_COMMIT, presentMeridian, releasedMeridian } from "../../peers/released-meridian.ts"
 import { SHARE_LIBRARIES } from "../../peers/share-workers/share-workers.ts"
 import { type Context, type SystemTest } from "../system-test.ts"
 import type { Batch, BatchResult } from "./batch.ts"
@@ -205,7 +205,7 @@ async function installSystem(
   const present = await presentMeridian({}, onEnd)
   return {
     patroni,
-    bundles: { first: faults.includes("upgrade") ? await releasedMeridian({}, FORMAT_6_COMMIT) : present, present }
+    bundles: { first: faults.includes("upgrade") ? await releasedMeridian({}, FORMAT_7_COMMIT) : present, present }
   }
 }
 

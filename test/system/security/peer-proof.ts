@@ -111,8 +111,7 @@ async function requireStrangersRefused({ agents, bootstrap }: VersionCluster): P
   const hello = { ...CLIENT, clusterId: Buffer.from(told.clusterId!, "base64url").toString("hex"), secret: null }
   for (const { peerPort } of agents) {
     for (const [stranger, expected] of [
-      [await KafkaClient.connect(peerPort), /presented no certificate/],
-      [await KafkaClient.connectTls(peerPort, TEST_AUTHORITY.identity("shop")), /matches none of/],
+      [await KafkaClient.connectTls(peerPort, TEST_AUTHORITY.identity("shop")), /is not authenticated/],
       [await KafkaClient.connectTls(peerPort, TEST_AUTHORITY.identity("agent-x")), /has no secret/]
     ] as const) {
       const { errorCode, errorMessage } = await stranger.request(PeerHello, 1, hello)

@@ -14,6 +14,7 @@ import {
   FORMAT_4_COMMIT,
   FORMAT_5_COMMIT,
   FORMAT_6_COMMIT,
+  FORMAT_7_COMMIT,
   RELEASED_COMMIT,
   releasedMeridian
 } from "../../peers/released-meridian.ts"
@@ -88,7 +89,13 @@ const rebuildOf = (commit: string): SystemTest => ({
   }
 })
 
-export const rebuildsOfReleases = [RELEASED_COMMIT, FORMAT_4_COMMIT, FORMAT_5_COMMIT, FORMAT_6_COMMIT].map(rebuildOf)
+export const rebuildsOfReleases = [
+  RELEASED_COMMIT,
+  FORMAT_4_COMMIT,
+  FORMAT_5_COMMIT,
+  FORMAT_6_COMMIT,
+  FORMAT_7_COMMIT
+].map(rebuildOf)
 
 const readTopics = async (cluster: Cluster) => (await withClient(cluster, (client) => readContents(client))).topics
 

@@ -73,7 +73,7 @@ export const rollingUpgrade: SystemTest = {
   }
 }
 
-/** An upgrade step that was skipped stops the first new agent, and not the running cluster. */
+/** A requirement that the cluster does not meet stops the first new agent, and not the running cluster. */
 async function requireRefusedWithoutStandby(cluster: VersionCluster): Promise<void> {
   const { code, log } = await cluster.tryAgent("early", "present", { requiresStandby: true })
   assert.equal(code, 2, log)

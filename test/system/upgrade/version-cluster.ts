@@ -9,7 +9,7 @@ import { mkdirSync, readFileSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
 import { delay, type Running, stop } from "../../peers/child-process.ts"
 import { postgresMissing } from "../../peers/postgres/postgres.ts"
-import { FORMAT_6_COMMIT, releasedMeridian } from "../../peers/released-meridian.ts"
+import { FORMAT_7_COMMIT, releasedMeridian } from "../../peers/released-meridian.ts"
 import { type Agent, agentAt, allReady, describeAgent } from "../cluster-agent.ts"
 import { startDatabase } from "../database/database-cluster.ts"
 import { build, bundle, type ClientCluster, createTopic, freePorts } from "../harness.ts"
@@ -124,7 +124,7 @@ async function makeLauncher(context: Context, { settings }: VersionClusterOption
   const metadata = postgresMissing() === undefined ? (await startDatabase(context)).url() : "sqlite:metadata.db"
   context.say(`metadata on ${metadata.startsWith("sqlite") ? "SQLite" : "PostgreSQL"}`)
   await build()
-  const programs = { released: await releasedMeridian({}, FORMAT_6_COMMIT), present: bundle }
+  const programs = { released: await releasedMeridian({}, FORMAT_7_COMMIT), present: bundle }
   const [firstPort, firstHttpPort] = [await freePorts(), await freePorts()]
   const logOf = (name: string): string => join(dir, `${name}.log`)
   const configOf = (name: string): string => join(dir, `${name}.json`)
@@ -140,9 +140,8 @@ async function makeLauncher(context: Context, { settings }: VersionClusterOption
     writeConfig(name, parts)
     const { port, peerPort, httpPort } = portsOf(place)
     const own = { config: configOf(name), region: regions[place.region]!, name, host }
-    // The database has no standby. Only the current version refuses it, and older releases do not know these settings.
-    const standby = ["--setting", `metadata.standby.required=${parts.requiresStandby === true}`]
-    const more = version === "present" ? [...standby, ...NO_AUTOMATIC_GUESTS] : []
+    // The database has no standby.
+    const more = ["--setting", `metadata.standby.required=${parts.requiresStandby === true}`, ...NO_AUTOMATIC_GUESTS]
     const flags = { ...own, port, peerPort, httpPort, logFormat: "pretty", more } as const
     const running = startAgentProcess(programs[version], flags, { logFile: logOf(name) })
     context.onEnd(async () => await stop(running))

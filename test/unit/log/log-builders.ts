@@ -103,7 +103,7 @@ export const settle = (
   return results
 }
 
-/** The first entry of a log. Agents run from format level 6, so a lower level suits only tests of the replay of old rows. */
+/** The first entry of a log. Agents run from format level 7, so a lower level suits only tests of the replay of old rows. */
 export const genesisAt = (level: number = FORMAT_LEVEL_MIN): ReadonlyArray<LogEffect> => [
   { kind: "genesis", clusterId: idOf("cluster", 1) },
   ...(level > 1 ? [{ kind: "format-raised", level } as const] : [])

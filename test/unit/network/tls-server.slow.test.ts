@@ -274,14 +274,6 @@ describe.each(THREADS)("a client without TLS on %s", (thread) => {
       assert.include(seen.log, "set its security.protocol to SSL")
     })
   )
-
-  it.live("is served where that is allowed", () =>
-    Effect.gen(function* () {
-      const { plain, secure } = yield* listen({ allowsPlaintext: true, clientAuth: "required" })
-      assert.equal(yield* nameAt(plain()), "plaintext")
-      assert.equal(yield* nameAt(secure(ALICE)), "User:CN=Alice")
-    })
-  )
 })
 
 describe.each(THREADS)("handshakes on %s", (thread) => {

@@ -76,7 +76,7 @@ describe("private APIs", () => {
   }
 })
 
-describe("the bytes that 0.4.0 exchanges", () => {
+describe("the bytes that released agents exchange", () => {
   const request = <A extends Api>(api: A, body: object): string =>
     Buffer.concat(
       encodeRequest({ api, version: api.versionMin, correlationId: 7, clientId: "a", body: body as never }).chunks

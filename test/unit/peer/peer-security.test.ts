@@ -24,6 +24,7 @@ const certificate = (subject: string, hosts = "", authority = TEST_AUTHORITY): C
   return { tls: { identity: () => identity, names: ["CN=agent-*", "DNS:*.agents.test"] } }
 }
 const AGENT = certificate("agent-1")
+const [KEY, OTHER_KEY] = [Buffer.alloc(32, 1), Buffer.alloc(32, 2)]
 
 const serve = (security: PeerSecurity, handlers = new HeldHandlers()) =>
   listen({ host: "127.0.0.1", port: 0, self: SERVER, clusterId: CLUSTER, handlers, security, connectionsMax: 100 })
@@ -57,18 +58,24 @@ describe("is noted with offer, and refused with require, at either end:", () => 
   for (const [name, member, stranger, lack] of [
     ["no secret", secret("old"), {}, /has no secret/],
     ["another secret", secret("old"), secret("new"), /no secret in common/],
-    ["no certificate", AGENT, {}, /presented no certificate|does not use TLS/],
-    ["a client's certificate of the same authority", AGENT, certificate("shop"), /\(CN=shop\) matches none of/],
+    ["no certificate", AGENT, {}, /presented no certificate|TLS from/],
+    [
+      "a client's certificate of the same authority",
+      AGENT,
+      certificate("shop"),
+      /\(CN=shop\) matches none of|TLS from .*not authenticated/
+    ],
     ["an agent's name of another authority", AGENT, certificate("agent-2", "", new TestAuthority("other")), /TLS from/],
     ["one of two proofs", { ...AGENT, ...secret("old") }, AGENT, /has no secret/],
     ["the other of two proofs", { ...AGENT, ...secret("old") }, secret("old"), /certificate|TLS/]
   ] as const) {
     it.effect(name, () =>
       Effect.gen(function* () {
-        const other = { ...stranger, mode: "offer" } as const
+        const databaseSecret = () => KEY
+        const other = { ...stranger, mode: "offer", databaseSecret } as const
         for (const meeting of [(own: PeerSecurity) => meet(own, other), (own: PeerSecurity) => meet(other, own)]) {
-          assert.match(String(yield* meeting({ ...member, mode: "offer" })), lack)
-          assert.include(yield* Effect.flip(meeting({ ...member, mode: "require" })), {
+          assert.match(String(yield* meeting({ ...member, mode: "offer", databaseSecret })), lack)
+          assert.include(yield* Effect.flip(meeting({ ...member, mode: "require", databaseSecret })), {
             reason: "Denied",
             operation: "connect"
           })
@@ -79,31 +86,33 @@ describe("is noted with offer, and refused with require, at either end:", () => 
 })
 
 describe("the database secret", () => {
-  const [KEY, OTHER_KEY] = [Buffer.alloc(32, 1), Buffer.alloc(32, 2)]
-  const agent = (key: Buffer, level = { isRequired: true }, more: Partial<PeerSecurity> = {}): PeerSecurity => ({
+  const agent = (key: Buffer, more: Partial<PeerSecurity> = {}): PeerSecurity => ({
     mode: "offer",
-    databaseSecret: { current: () => key, isRequired: () => level.isRequired },
+    databaseSecret: () => key,
     ...more
   })
-  const OLDER: PeerSecurity = { mode: "offer" }
+  const PLAINTEXT: PeerSecurity = { mode: "offer" }
   const test = (name: string, body: () => Generator<any, void, any>) =>
     it.effect(name, () => Effect.provide(Effect.gen(body), loopback) as Effect.Effect<void>)
 
   test("admits agents that have it, and no others, at either end", function* () {
     assert.isUndefined(yield* meet(agent(KEY), agent(KEY)))
     const foreign = { ...certificate("shop"), mode: "offer" } as const
-    for (const stranger of [OLDER, agent(OTHER_KEY), agent(OTHER_KEY, { isRequired: false }), foreign]) {
-      for (const member of [agent(KEY), agent(KEY, undefined, AGENT)]) {
-        assert.strictEqual((yield* Effect.flip(meet(stranger, member))).reason, "Denied")
+    for (const stranger of [PLAINTEXT, agent(OTHER_KEY), foreign]) {
+      for (const member of [agent(KEY), agent(KEY, AGENT)]) {
+        // The port closes a connection that does not start with TLS.
+        const reason = stranger === PLAINTEXT ? "Closed" : "Denied"
+        assert.strictEqual((yield* Effect.flip(meet(stranger, member))).reason, reason)
         assert.strictEqual((yield* Effect.flip(meet(member, stranger))).reason, "Denied")
       }
     }
   })
 
   test("is not revealed by a refusal, nor is anything else", function* () {
-    const port = yield* serve(agent(KEY))
+    const port = yield* serve(agent(KEY, AGENT))
+    const security = { protocol: "SSL", tls: { ...certificate("shop").tls!.identity(), verify: "chain" } } as const
     for (const clusterId of [CLUSTER, "unknown"]) {
-      const { request } = yield* connectClient({ host: "127.0.0.1", port, clientId: "test" })
+      const { request } = yield* connectClient({ host: "127.0.0.1", port, clientId: "test", security })
       const response = yield* request(PeerHello, 1, { clusterId, secret: null, ...CLIENT })
       assert.include(response, { errorCode: 31, errorMessage: "the connection is not authenticated", nodeId: -1 })
       assert.notMatch(JSON.stringify(response), /server|test-cluster|2222/)
@@ -112,9 +121,7 @@ describe("the database secret", () => {
 
   test("works beside the configured credentials", function* () {
     for (const configured of [secret("old"), AGENT, { ...AGENT, ...secret("old") }]) {
-      const [required, offered] = (["require", "offer"] as const).map((mode) =>
-        agent(KEY, undefined, { ...configured, mode })
-      )
+      const [required, offered] = (["require", "offer"] as const).map((mode) => agent(KEY, { ...configured, mode }))
       assert.isUndefined(yield* meet(required!, offered!))
       assert.isUndefined(yield* meet(offered!, required!))
       assert.isString(yield* meet(offered!, agent(KEY)))
@@ -122,24 +129,7 @@ describe("the database secret", () => {
       assert.strictEqual((yield* Effect.flip(meet(agent(KEY), required!))).reason, "Denied")
       assert.strictEqual((yield* Effect.flip(meet(required!, agent(KEY)))).reason, "Denied")
     }
-    assert.match(yield* meet(agent(KEY, undefined, certificate("shop")), agent(KEY, undefined, AGENT)), /TLS from/)
-  })
-
-  test("is not needed by older agents until the level is raised, which ends only their connections", function* () {
-    const level = { isRequired: false }
-    const newer = agent(KEY, level)
-    const pingOf = Effect.fnUntraced(function* (client: PeerSecurity, server: PeerSecurity) {
-      const connection = yield* connect(to(yield* serve(server), { security: client }))
-      const ping = connection.request(PeerPing, { shard: 0 }, TIMEOUT)
-      return yield* Effect.as(ping, ping)
-    })
-    for (const older of [OLDER, { ...AGENT, mode: "offer" } as const]) {
-      level.isRequired = false
-      const [kept, ...ended] = [yield* pingOf(newer, newer), yield* pingOf(older, newer), yield* pingOf(newer, older)]
-      level.isRequired = true
-      yield* kept
-      for (const ping of ended) assert.strictEqual((yield* Effect.flip(ping)).reason, "Closed")
-    }
+    assert.match(yield* meet(agent(KEY, certificate("shop")), agent(KEY, AGENT)), /TLS from/)
   })
 })
 

@@ -29,7 +29,6 @@ import {
 import { type Configure } from "../configs/format.ts"
 import { type ConfigResource, type Configs } from "#core/log/format/resource.ts"
 import { type BaseView } from "#core/log/state/base-state.ts"
-import { hasFeature } from "#core/log/format/format-level.ts"
 import { limits } from "#core/model/limits.ts"
 import { restrictionsIn } from "#core/model/restrictions.ts"
 import { INLINE_CONFIG, placementOf, placementText } from "#core/model/topic-placement.ts"
@@ -40,9 +39,6 @@ import { type DecideContext } from "../feature.ts"
 interface ConfigReader {
   readonly configsOf: (resource: ConfigResource) => Iterable<Configs[number]>
 }
-
-/** Free names are stored, and every name keeps an opt-out. An older agent would take a free name for a retired one. */
-const KEPT_RESTRICTIONS_FORMAT = { level: 7 }
 
 export const MIRROR_PREFIX = "mirror/"
 
@@ -86,7 +82,7 @@ export const buildVacancyChange = (state: Pick<BaseView, "configsOf">, name: str
 
 /** Builds the command that ends a reservation, and keeps the name's restrictions. */
 export const buildUnreserve = (state: BaseView, reservation: Reservation): Configure =>
-  buildVacancyChange(state, reservation.name, hasFeature(state, KEPT_RESTRICTIONS_FORMAT) ? asFree(reservation) : FREE)
+  buildVacancyChange(state, reservation.name, asFree(reservation))
 
 export const vacancyOf = (state: ConfigReader, name: string): Vacancy => vacancyIn(state, reservationResource(name))
 
@@ -146,13 +142,12 @@ export const vacateName = (
 ): boolean => {
   const { overlay } = context
   const configs = overlay.configMapOf({ type: "topic", name: topicId })
-  const isKept = hasFeature(overlay, KEPT_RESTRICTIONS_FORMAT)
-  const inline = isKept ? restrictionsIn(configs).get(INLINE_CONFIG) : undefined
+  const inline = restrictionsIn(configs).get(INLINE_CONFIG)
   const placement = placementText(placementOf(configs))
   const vacancy = afterDeletion(overlay.ownershipOf(topicId), { name, placement, inline })
   const isOrdinary = vacancy.kind === "free" && vacancy.name !== undefined
-  if (isOrdinary && isKept && overlay.reservationCount >= limits.reservedNamesMax) return false
-  store(context, name, isOrdinary && !isKept ? FREE : vacancy)
+  if (isOrdinary && overlay.reservationCount >= limits.reservedNamesMax) return false
+  store(context, name, vacancy)
   return true
 }
 

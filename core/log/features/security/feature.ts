@@ -34,7 +34,7 @@ export type ChangeSecurity = Tagged<"change-security", typeof changeSecurityFiel
 
 /**
  * `conflict` means that a row matches neither `before` nor `after`. `full` also means that the archive's key is exposed,
- * so that the tables accept no row. Agents of version 0.4.0 could not decode a further verdict.
+ * so that the tables accept no row.
  */
 type ChangeSecurityResult = Verdict<"changed" | "conflict" | "full">
 

@@ -14,8 +14,6 @@ import { assertCount } from "#core/model/assert.ts"
 import { type Uuid } from "#core/model/uuid.ts"
 import { type Tagged, type Verdict } from "#core/log/format/kinds.ts"
 
-export const SHARE_FLOORS_FORMAT = { level: 7 }
-
 interface FloorsState {
   shareFloors: ReadonlyMap<Uuid, ShareFloors>
 }
@@ -80,7 +78,7 @@ export const SHARE_FLOORS: LogFeature<{
   effects: {
     "share-floors-set": {
       number: 95,
-      level: SHARE_FLOORS_FORMAT.level,
+      level: 7,
       fields: changeField,
       apply
     }

@@ -25,10 +25,6 @@ const ENCODERS: Readonly<Record<number, (plain: Buffer) => Buffer>> = {
   [CODEC_ZSTD]: encodeZstd
 }
 
-/** Agents of version 0.4.0 convert every codec to LZ4, so no other agent may rewrite such a batch while they can run. */
-export const isConvertedByOlderAgents = (batches: Buffer): boolean =>
-  batchHeader.someBatch(batches, (bytes, at) => ![CODEC_NONE, CODEC_LZ4].includes(batchHeader.codec(bytes, at)))
-
 export interface KeptRecords {
   /** The batch's records, uncompressed. */
   readonly bytes: Buffer

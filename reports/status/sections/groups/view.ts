@@ -21,7 +21,7 @@ export interface GroupsFields {
   readonly groups: Shortened<GroupStatus>
 }
 
-/** The optional fields are absent if `lag` is null, or if an agent of 0.4.0 produced the status. */
+/** The optional fields are absent if `lag` is null. */
 export interface GroupStatus extends LagFields {
   /** A name of more than 256 bytes is truncated, as in metrics. */
   readonly name: string

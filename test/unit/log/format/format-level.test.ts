@@ -8,7 +8,7 @@ import { TestClock } from "effect/testing"
 import { encodeCheckpoint } from "#core/log/checkpoint/checkpoint.ts"
 import { digest } from "../../../support/log-digest.ts"
 import { checkedEntry, createLogState } from "#core/log/state/log-state.ts"
-import { FORMAT_LEVEL } from "#core/log/format/format-level.ts"
+import { FORMAT_LEVEL, FORMAT_LEVEL_MIN } from "#core/log/format/format-level.ts"
 import * as FollowedLog from "#core/log/tail/followed-log.ts"
 import { autoInlineChoiceOf } from "#core/log/features/inline/inline-mode.ts"
 import { restored } from "../checkpoint/checkpoint-builders.ts"
@@ -111,7 +111,7 @@ describe("raising the level", () => {
       const world = yield* makeWorld
       const one = yield* inTime(agentOf(world, { formatUpgradeDelayMs: 2_000 }))
       const two = yield* inTime(agentOf(world, { formatUpgradeDelayMs: 2_000 }))
-      assert.equal(one.log.state.formatLevel, 6)
+      assert.equal(one.log.state.formatLevel, FORMAT_LEVEL_MIN)
       yield* inTime(Effect.sleep(8_000))
       yield* inTime(two.log.barrier)
       assert.deepEqual([one.log.state.formatLevel, two.log.state.formatLevel], [FORMAT_LEVEL, FORMAT_LEVEL])
@@ -145,7 +145,7 @@ describe("a new log", () => {
   it.effect("gets the newest level after `meridian users` has created it, and despite a database error", () =>
     Effect.gen(function* () {
       const { store } = yield* makeWorld
-      assert.equal(yield* inTime(levelAfter(directLog, store, 1)), 6)
+      assert.equal(yield* inTime(levelAfter(directLog, store, 1)), FORMAT_LEVEL_MIN)
       const errors = [
         new MetadataError({ reason: "Unavailable", outcome: "definite", operation: "agents", cause: "down" })
       ]
@@ -164,13 +164,18 @@ describe("a new log", () => {
     })
   )
 
-  it.effect("has automatic inline writes, also after a restart from a checkpoint", () =>
-    Effect.gen(function* () {
-      const check = Effect.map(FollowedLog.FollowedLog, ({ tail: { state } }) =>
-        assert.deepEqual([state, restored(encodeCheckpoint(state))].map(autoInlineChoiceOf), [true, true])
-      )
-      yield* inTime(levelAfter(Effect.andThen(raiseFormatOfNewLog(FORMAT_LEVEL), check), (yield* makeWorld).store))
-    })
+  it.effect.each([
+    ["an agent", raiseFormatOfNewLog(FORMAT_LEVEL)],
+    ["`meridian users`", directLog]
+  ] as const)(
+    "has automatic inline writes if %s has created it, also after a restart from a checkpoint",
+    ([, create]) =>
+      Effect.gen(function* () {
+        const check = Effect.map(FollowedLog.FollowedLog, ({ tail: { state } }) =>
+          assert.deepEqual([state, restored(encodeCheckpoint(state))].map(autoInlineChoiceOf), [true, true])
+        )
+        yield* inTime(levelAfter(Effect.andThen(create, check), (yield* makeWorld).store))
+      })
   )
 
   it.effect("keeps its level if an older agent has joined", () =>
@@ -187,7 +192,7 @@ describe("a new log", () => {
       const world = yield* makeWorld
       const work = Effect.flatMap(agentOf(world), ({ log }) => log.submit({ kind: "allocate-producer-ids" }))
       yield* inTime(Effect.scoped(work))
-      assert.equal(yield* inTime(levelAfter(raiseFormatOfNewLog(FORMAT_LEVEL), world.store)), 6)
+      assert.equal(yield* inTime(levelAfter(raiseFormatOfNewLog(FORMAT_LEVEL), world.store)), FORMAT_LEVEL_MIN)
     })
   )
 })

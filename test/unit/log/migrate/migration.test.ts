@@ -5,6 +5,7 @@
 import { assert, it } from "@effect/vitest"
 import { Effect, Layer } from "effect"
 import { FORMAT_LEVEL_MIN } from "#core/log/format/format-level.ts"
+import { mayEnforceAcls } from "#core/log/features/security/recorded-mode.ts"
 import { migrateLog } from "#core/log/migrate/migration.ts"
 import { applyRow, createLogState } from "#core/log/state/log-state.ts"
 import * as FollowedLog from "#core/log/tail/followed-log.ts"
@@ -19,7 +20,7 @@ const ADDRESSES = { host: "127.0.0.1", port: 1, peerHost: "127.0.0.1", peerPort:
 const OLD_AGENT = { name: "old-1", session: idOf("nonce", 99), region: "east", zone: "", ...ADDRESSES }
 
 /** Returns a store whose log has had a sequencer, and a function that appends as that sequencer. */
-const oldLog = Effect.fnUntraced(function* (level = 5) {
+const oldLog = Effect.fnUntraced(function* (level = 6) {
   yield* setClock
   const store = yield* memoryStore
   const state = createLogState(0)
@@ -32,7 +33,7 @@ const oldLog = Effect.fnUntraced(function* (level = 5) {
   yield* append([{ kind: "genesis", clusterId: idOf("cluster", 1) }], 0)
   yield* append([{ kind: "epoch-begun", holder: OLD_AGENT }])
   yield* append(level > 1 ? [{ kind: "format-raised", level }] : [])
-  return { store, append }
+  return { store, state, append }
 })
 const OLD_ROWS = 3
 
@@ -47,20 +48,41 @@ const migrated = (store, seed?) => opened(migrateLog(TTL_MS), store, seed)
 const addedRows = (store) => Effect.map(allRows(store), (rows) => rows.slice(OLD_ROWS))
 const keepRenewing = (store) => Effect.forever(Effect.andThen(store.register(OLD_AGENT, TTL_MS), Effect.sleep(1_000)))
 
-it.effect.each([1, 4, 5])(
+it.effect.each([1, 4, 5, 6])(
   "agents that start at once migrate level %i with one entry, which fences the old sequencer",
   (level) =>
     Effect.gen(function* () {
       const { store, append } = yield* oldLog(level)
       const slow = { ...store, append: (row) => Effect.delay(store.append(row), 100) }
       const starts = [1, 2, 3].map((seed) => migrated(slow, seed))
-      assert.deepEqual(yield* inTime(Effect.all(starts, { concurrency: "unbounded" })), [6, 6, 6])
+      assert.deepEqual(yield* inTime(Effect.all(starts, { concurrency: "unbounded" })), [7, 7, 7])
       assert.deepEqual(
         (yield* addedRows(store)).map(({ isKept }) => isKept),
         [true]
       )
       assert.equal(yield* append([]), "taken")
     })
+)
+
+it.effect("ignores a row that the old sequencer had in flight behind a hole", () =>
+  Effect.gen(function* () {
+    const { store, state } = yield* oldLog()
+    applyRow(state, rowAfter(state, [], { epoch: 1 }))
+    yield* store.append(rowAfter(state, [{ kind: "producer-ids-allocated", first: 0, count: 1 }], { epoch: 1 }))
+    assert.equal(yield* inTime(migrated(store)), FORMAT_LEVEL_MIN)
+    const isWithoutStray = FollowedLog.FollowedLog.useSync(({ tail }) => assert.equal(tail.state.seq, OLD_ROWS + 1))
+    assert.equal(yield* inTime(opened(isWithoutStray, store, 2)), FORMAT_LEVEL_MIN)
+  })
+)
+
+it.effect.each([true, false])("keeps the next agent from ignoring the ACLs of an old log (has ACLs: %s)", (hasAcls) =>
+  Effect.gen(function* () {
+    const { store, append } = yield* oldLog()
+    if (hasAcls) yield* append([{ kind: "security-changed", table: "acls", rows: [["acl", ""]] }])
+    yield* inTime(migrated(store))
+    const check = FollowedLog.FollowedLog.useSync(({ tail }) => assert.equal(mayEnforceAcls(tail.state), hasAcls))
+    assert.equal(yield* inTime(opened(check, store, 2)), FORMAT_LEVEL_MIN)
+  })
 )
 
 it.effect("an agent joins another that has just migrated the log and become a member", () =>
@@ -98,7 +120,7 @@ it.effect("refuses while an old agent runs, and waits for the membership of a ki
   Effect.gen(function* () {
     const { store } = yield* oldLog()
     const { message } = yield* inTime(Effect.raceFirst(keepRenewing(store), Effect.flip(migrated(store))))
-    assert.match(message, /format level 5, .*\(old-1\)\. Stop all of them.*upgrade to 0\.4\.0 first/)
+    assert.match(message, /format level 6, .*\(old-1\)\. Stop all of them.*to 0\.5\.0, and wait/)
     assert.isEmpty(yield* addedRows(store))
     assert.isNotEmpty(yield* store.agents)
     assert.equal(yield* inTime(migrated(store)), FORMAT_LEVEL_MIN)
@@ -138,7 +160,7 @@ it.effect("a command that writes to the database refuses an old log, and leaves 
   Effect.gen(function* () {
     const { store } = yield* oldLog()
     const { message } = yield* inTime(Effect.flip(opened(directLog, store)))
-    assert.match(message, /format level 5: .*start an agent of this version/)
+    assert.match(message, /format level 6: .*start an agent of this version/)
     assert.isEmpty(yield* addedRows(store))
   })
 )

@@ -4,7 +4,7 @@
  */
 import { assert, it } from "@effect/vitest"
 import { Effect, Fiber, Latch } from "effect"
-import { FORMAT_LEVEL, FORMAT_LEVEL_MIN } from "#core/log/format/format-level.ts"
+import { FORMAT_LEVEL } from "#core/log/format/format-level.ts"
 import { withLimits } from "../../../support/limits.ts"
 import { inlineCommitOf, setInlineOf } from "../features/inline/inline-builders.ts"
 import { batchOf, commitOf, createTopicOf, runOf, TOPIC } from "../log-builders.ts"
@@ -62,25 +62,22 @@ it.effect("inline commits without a producer id are appended once if the sequenc
   })
 )
 
-it.effect.each([FORMAT_LEVEL_MIN, FORMAT_LEVEL])(
-  "a row is short-lived only if it has inline records, and every agent can read it: format level %i",
-  (level) =>
-    Effect.gen(function* () {
-      yield* setClock
-      const world = yield* makeWorld
-      const shortLived: number[] = []
-      const append = (row) =>
-        Effect.tap(
-          world.store.append(row),
-          Effect.sync(() => row.isShortLived && shortLived.push(row.seq))
-        )
-      const { log } = yield* agentOf(world, { formatUpgradeDelayMs: 3_600_000, store: { ...world.store, append } })
-      yield* inTime(Effect.forEach([createTopicOf("orders"), { kind: "raise-format", level }], log.submit))
-      yield* inTime(log.submit(setInlineOf(log.state, "true")))
-      yield* inTime(log.submit(commitOf(1, [runOf([batchOf()])], { createdAtMs: log.nowMs() })))
-      yield* inTime(log.submit(inlineCommitOf(2, [{ value: "v" }], { createdAtMs: log.nowMs() })))
-      assert.equal(log.state.formatLevel, level)
-      assert.isAbove(log.state.unpacked.lastRecordsSeq, 0)
-      assert.deepEqual(shortLived, level >= 7 ? [log.state.unpacked.lastRecordsSeq] : [])
-    })
+it.effect("a row is short-lived only if it has inline records", () =>
+  Effect.gen(function* () {
+    yield* setClock
+    const world = yield* makeWorld
+    const shortLived: number[] = []
+    const append = (row) =>
+      Effect.tap(
+        world.store.append(row),
+        Effect.sync(() => row.isShortLived && shortLived.push(row.seq))
+      )
+    const { log } = yield* agentOf(world, { store: { ...world.store, append } })
+    yield* inTime(log.submit(createTopicOf("orders")))
+    yield* inTime(log.submit(setInlineOf(log.state, "true")))
+    yield* inTime(log.submit(commitOf(1, [runOf([batchOf()])], { createdAtMs: log.nowMs() })))
+    yield* inTime(log.submit(inlineCommitOf(2, [{ value: "v" }], { createdAtMs: log.nowMs() })))
+    assert.isAbove(log.state.unpacked.lastRecordsSeq, 0)
+    assert.deepEqual(shortLived, [log.state.unpacked.lastRecordsSeq])
+  })
 )

@@ -10,8 +10,8 @@ import { onTestFinished } from "vitest"
 import { applyEffects, createTopicOf, idOf, NOW_MS, stateWithTopic, TOPIC } from "../log-builders.ts"
 
 /** The cluster has one topic with two partitions. `run` decides one entry, and returns its results. */
-const clusterWith = (limits: object, level = 7) => {
-  const state = stateWithTopic(level)
+const clusterWith = (limits: object) => {
+  const state = stateWithTopic()
   const run = (...commands) => {
     const { effects, results } = decide(state, commands, { nowMs: NOW_MS, stateLimits: { ...NO_LIMITS, ...limits } })
     applyEffects(state, effects)
@@ -80,10 +80,6 @@ describe("the limits on the size of the log state", () => {
       { kind: "configure-topics", changes: [{ topicId: TOPIC, before: [], after: LARGE }] }
     )
     assert.deepStrictEqual(results, ["created", "created", "configured", "configured", "configured"])
-  })
-
-  it("do not apply while an older agent could get a result that it cannot decode", () => {
-    assert.deepStrictEqual(clusterWith({ partitions: 0 }, 6).run(createTopicOf("a", 2)), ["created"])
   })
 
   it("do not apply to a recovery", () => {

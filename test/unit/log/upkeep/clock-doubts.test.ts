@@ -12,9 +12,8 @@ import { NOW_MS, settle, stateWithTopic, TOPIC } from "../log-builders.ts"
 const HOUR_MS = 3_600_000
 const DAY_MS = 24 * HOUR_MS
 
-const setUp = (level = 7) => {
+const setUp = () => {
   const state = stateWithTopic()
-  settle(state, [{ kind: "raise-format", level }])
   const submit = (command) => Effect.sync(() => settle(state, [command])[0] as never)
   const observe = (databaseMs: number, wallMs: number) => {
     const clocks = { databaseMs: () => databaseMs, reportedMs: () => databaseMs, wallMs: () => wallMs }
@@ -66,11 +65,4 @@ it("any number of disagreements is stored in limited space, and none is forgotte
   }
   assert.equal(state.configsOf({ type: "broker", name: "clock-doubts" }).size, logLimits.clockDoubtsMax)
   for (const timeMs of times) assert.isFalse(isExpired(timeMs - HOUR_MS, timeMs + DAY_MS - 1))
-})
-
-it("nothing is stored below format level 7", () => {
-  const { state, observe } = setUp(6)
-  const { seq } = state
-  observe(NOW_MS, NOW_MS + DAY_MS)
-  assert.equal(state.seq, seq)
 })

@@ -36,7 +36,7 @@ const delegationAmong = Effect.fnUntraced(function* (
   const asked: Array<number> = []
   const delegate = ({ nodeId }: LogMember): Response => {
     asked.push(nodeId)
-    return responses[nodeId] ?? Effect.succeed({ kind: "done", result: nodeId })
+    return responses[nodeId] ?? Effect.succeed({ kind: "done", result: nodeId, lastPages: [] })
   }
   const peers = { self: SEQUENCER, members: () => [SEQUENCER, ...others], delegate }
   const delegation = new Delegation({ peers, state: () => createLogState(0), clock: yield* Clock.Clock })
@@ -85,7 +85,7 @@ describe("the sequencer", () => {
 
   it.effect("keeps a slow delegate that finishes before the sequencer does", () =>
     Effect.gen(function* () {
-      const slow = Effect.delay(Effect.succeed({ kind: "done", result: 1 } as const), 800)
+      const slow = Effect.delay(Effect.succeed({ kind: "done", result: 1, lastPages: [] } as const), 800)
       const { perform } = yield* delegationAmong(eastern(1), { 1: slow })
       assert.equal(yield* perform(Effect.delay(Effect.succeed(0), 800)), 1)
       assert.equal(yield* perform(Effect.never), 1)

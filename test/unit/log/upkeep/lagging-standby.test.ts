@@ -104,14 +104,13 @@ const delegateOn = Effect.fnUntraced(function* (store: Store, log: Log) {
     Effect.flatMap(Effect.orDie(allRows(log.store)), (rows) => (tail.applyRows(rows), server.perform(request)))
 })
 
-const delegationOn = Effect.fnUntraced(function* (store: Store, log: Log, isOlder = false) {
+const delegationOn = Effect.fnUntraced(function* (store: Store, log: Log) {
   const perform = yield* delegateOn(store, log)
   const members = [0, 1].map((nodeId) => memberOf(nodeId, "east", ROLES))
   const peers = {
     self: members[0]!,
     members: () => members,
-    delegate: (_: unknown, request: TaskRequest) =>
-      Effect.map(perform(request), (reply) => (isOlder ? { ...reply, lastPages: [] } : reply))
+    delegate: (_: unknown, request: TaskRequest) => perform(request)
   }
   return new Delegation({ peers, state: () => log.state, clock: yield* Clock.Clock })
 })
@@ -133,7 +132,7 @@ const flushAndCheck = Effect.fnUntraced(function* (log: Log, store: Store, deleg
 const SMALL_STATEMENTS = { indexShareRuns: 2 * SEGMENTS, indexPagesPerWrite: 4, delegatedRunsMin: 1 }
 
 describe("a failover to a standby that has every log row", () => {
-  it.effect.each(["the sequencer", "a delegate", "an older delegate"])(
+  it.effect.each(["the sequencer", "a delegate"])(
     "leaves no run unreachable and no segment unlisted, if %s writes",
     (writer) =>
       Effect.gen(function* () {
@@ -142,7 +141,7 @@ describe("a failover to a standby that has every log row", () => {
           for (let atCall = 1, isReached = true; isReached; atCall += 1) {
             const log = yield* withWindow
             const { failing, calls } = failingOver(log.store, { atCalls: [atCall], lostWrites })
-            const delegation = yield* delegationOn(failing, log, writer === "an older delegate")
+            const delegation = yield* delegationOn(failing, log)
             yield* flushAndCheck(log, failing, writer === "the sequencer" ? undefined : delegation)
             isReached = calls.length >= atCall
           }
@@ -173,21 +172,19 @@ describe("a failover to a standby that has every log row", () => {
     })
   )
 
-  it.effect.each(["the sequencer", "an older delegate"])(
-    "loses nothing that %s writes if a second failover follows",
-    (writer) =>
-      Effect.gen(function* () {
-        yield* withLimits({ delegatedRunsMin: 1 })
-        for (let first = 1; first <= 6; first += 1) {
-          for (let second = first + 1; second <= 12; second += 1) {
-            const log = yield* withWindow
-            yield* flusherOf(log, log.store).runOnce
-            const { failing } = failingOver(log.store, { atCalls: [first, second], lostWrites: Infinity })
-            const delegation = yield* delegationOn(failing, log, true)
-            yield* flushAndCheck(log, failing, writer === "the sequencer" ? undefined : delegation)
-          }
+  it.effect.each(["the sequencer"])("loses nothing that %s writes if a second failover follows", (writer) =>
+    Effect.gen(function* () {
+      yield* withLimits({ delegatedRunsMin: 1 })
+      for (let first = 1; first <= 6; first += 1) {
+        for (let second = first + 1; second <= 12; second += 1) {
+          const log = yield* withWindow
+          yield* flusherOf(log, log.store).runOnce
+          const { failing } = failingOver(log.store, { atCalls: [first, second], lostWrites: Infinity })
+          const delegation = yield* delegationOn(failing, log, true)
+          yield* flushAndCheck(log, failing, writer === "the sequencer" ? undefined : delegation)
         }
-      })
+      }
+    })
   )
 
   it.effect("loses no page that a slow agent writes again between two failovers", () =>

@@ -75,7 +75,7 @@ describe("without a stated acl.mode", () => {
     return Effect.runSync(Effect.match(built, { onFailure: ({ message }) => message, onSuccess: () => "started" }))
   }
 
-  it("an agent joins a cluster of 0.4.0 only if it has no ACLs", () => {
+  it("an agent migrates a cluster of 0.4.0 only if it has no ACLs", () => {
     assert.strictEqual(start(fileOf({}), [["acl", ""]], 7), "started")
     assert.strictEqual(start(fileOf({}), []), "started")
     for (const owner of ["", "mirror"]) assert.include(start(fileOf({}), [["acl", owner]]), "acl.mode: enforce")

@@ -1,9 +1,8 @@
 /** Tests which quotas of a source a mirror copies, and in which order. test/simulation/mirror/quotas.test.ts tests the sync. */
-import { Effect } from "effect"
 import { assert, describe, it } from "vitest"
 import { nameOfQuotaEntity, quotaEntityOf } from "#core/config/client-quota.ts"
 import { mirrorLimits } from "#replication/mirror/limits.ts"
-import { carriedQuotas, quotaEntityText, safeStepsOf, surveyQuotas } from "#replication/mirror/sync/mirror-quotas.ts"
+import { carriedQuotas, quotaEntityText, safeStepsOf } from "#replication/mirror/sync/mirror-quotas.ts"
 
 const entityOf = (entity) => new Map<string, string | null>(Object.entries(entity))
 const quotasOf = (entity, values) => ({
@@ -55,11 +54,6 @@ describe("the quotas of a source", () => {
     const all = Array.from({ length }, (_, user) => quotasOf({ user: `${user}` }, { producer_byte_rate: 1 }))
     const { copied, left } = outcomeOf({}, all)
     assert.deepStrictEqual([copied.length, left.length], [0, length])
-  })
-
-  it("are not read while the cluster may have older agents", () => {
-    const refusal = Effect.runSync(Effect.flip(surveyQuotas({ log: { state: { formatLevel: 6 } } })))
-    assert.match(refusal.message, /format level 7/)
   })
 
   it("are set before the defaults that they override, and are removed after them", () => {

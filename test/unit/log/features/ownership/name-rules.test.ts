@@ -105,12 +105,6 @@ describe("the name of a deleted restricted topic", () => {
     assert.deepEqual(resultsOf(state, DELETION, ...deletions), ["deleted", "full", "deleted"])
     assert.deepEqual(resultsOf(state, creation(5), deletions[0]), ["created", "deleted"])
   })
-
-  it("is not stored while older agents may run", () => {
-    const state = stateWith([OPTED_OUT, PINNED], 6)
-    settle(state, [DELETION])
-    assert.strictEqual(state.configs.reservationCount, 0)
-  })
 })
 
 it("frees the name of a deleted ordinary topic", () => {

@@ -44,7 +44,6 @@ class Partition {
   runs: Array<Run> = []
   nowMs = 1_000 * HOUR_MS
   isSteady = true
-  formatLevel = 7
   isMoving = false
   pageReads = 0
   promotion: ReadonlyMap<string, string> = new Map()
@@ -188,24 +187,6 @@ const move = (log: Partition): void => {
     swap(log, { parameters, slices: [[{ baseOffset, nextOffset, generation } as never]] }, [bytes])
   }
 }
-
-describe("while older agents may convert codecs", () => {
-  it.effect("a gzip partition gets no plan, an older agent's plan is refused, and the pass follows the upgrade", () =>
-    Effect.gen(function* () {
-      const log = new Partition({})
-      const agent = agentOf(log)
-      for (const key of "aba") log.write([[key, "1"]], { codec: CODEC_GZIP })
-      log.nowMs += 1
-      const draft = (yield* propose(agentOf(log)))!
-      log.formatLevel = 6
-      assert.isUndefined(yield* propose(agent))
-      assert.include((yield* Effect.flip(outputsOf(agent, log, draft))).message, "needs format level 7")
-      log.formatLevel = 7
-      assert.strictEqual(yield* compact(agent, log), 1)
-      assert.deepStrictEqual(log.offsets(), [1, 2])
-    })
-  )
-})
 
 describe("compaction of a partition that is moved", () => {
   it.effect("waits for the move, and afterwards does not clean the same records again", () =>
