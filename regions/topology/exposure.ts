@@ -64,7 +64,8 @@ export const needsHttps = (topology: Omit<Exposed, "listeners">, host: string | 
 export const tokenExposure = (topology: Exposed, host: string): string | undefined =>
   needsHttps(topology, host) && topology.security.tls === undefined
     ? `the HTTP port has no certificate, so its token and the status would be sent in plaintext on ${host}: add ` +
-      `security.tls, or start the agent with --http-host 127.0.0.1, or ${settingAdvice(PLAINTEXT_HTTP, true)}`
+      `security.tls, or start the agent with --http-host 127.0.0.1, or ${settingAdvice(PLAINTEXT_HTTP, true)} ` +
+      `(while agents of 0.5.0 use the file, start the new agents with --setting ${PLAINTEXT_HTTP}=true instead)`
     : undefined
 
 /**

@@ -71,16 +71,15 @@
 {{- $protocol := .protocol | default "PLAINTEXT" }}
 {{- if or (eq $protocol "PLAINTEXT") (and (eq $protocol "SSL") (ne (get $settings "ssl.client.auth") "required")) }}{{ $isAnonymous = true }}{{ end }}
 {{- end }}
-{{- $advice := "to the topology's settings (while pods of 0.4.0 run, add --setting=%s=true to extraArgs instead)" }}
 {{- if and $isAnonymous (ne (get $settings "allow.remote.anonymous.clients") "true") }}
-{{- fail (printf "agents would accept clients without authentication: use only listeners with SASL or required client certificates, or add `allow.remote.anonymous.clients: true` %s" (printf $advice "allow.remote.anonymous.clients")) }}
+{{- fail "agents would accept clients without authentication: use only listeners with SASL or required client certificates, or add `allow.remote.anonymous.clients: true` to the topology's settings" }}
 {{- end }}
 {{- $isHttpChosen := or (dig "security" "http" "token" "" $topology) (eq (get $settings "allow.anonymous.http") "true") }}
 {{- if and (not $isHttpChosen) (or (not $isAnonymous) (eq (get $settings "acl.mode") "enforce")) }}
-{{- fail (printf "the HTTP port would show the names of topics and groups to anyone: add security.http.token, or add `allow.anonymous.http: true` %s" (printf $advice "allow.anonymous.http")) }}
+{{- fail "the HTTP port would show the names of topics and groups to anyone: add security.http.token, or add `allow.anonymous.http: true` to the topology's settings" }}
 {{- end }}
 {{- if and (dig "security" "http" "token" "" $topology) (not (dig "security" "tls" "" $topology)) (ne (get $settings "allow.plaintext.http") "true") }}
-{{- fail (printf "the HTTP token would be sent in plaintext: add security.tls, or add `allow.plaintext.http: true` %s" (printf $advice "allow.plaintext.http")) }}
+{{- fail "the HTTP token would be sent in plaintext: add security.tls, or add `allow.plaintext.http: true` to the topology's settings (while pods of 0.5.0 run, add --setting=allow.plaintext.http=true to extraArgs instead)" }}
 {{- end }}
 {{- end }}
 {{- if not (contains "$(" .advertisedHost) }}

@@ -77,7 +77,7 @@ export const rollingUpgrade: SystemTest = {
 async function requireRefusedWithoutStandby(cluster: VersionCluster): Promise<void> {
   const { code, log } = await cluster.tryAgent("early", "present", { requiresStandby: true })
   assert.equal(code, 2, log)
-  assert.match(log, /metadata\.standby\.required=false/)
+  assert.match(log, /metadata\.standby\.required: false/)
 }
 
 /**

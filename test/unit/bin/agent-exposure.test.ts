@@ -56,8 +56,8 @@ describe("a Kafka listener without authentication", () => {
     for (const host of ["127.0.0.1", "::1", "localhost"]) assert.isObject(planOf(fields, { host }))
   })
 
-  it("is allowed by the flag that the refusal names, so the file stays valid for older agents", () => {
-    assert.isObject(planOf({}, { settings: [/--setting (\S+)/.exec(planOf())[1]] }))
+  it("is allowed by the setting that the refusal names", () => {
+    assert.isObject(planOf({}, { settings: [/add `(\S+): (\S+)`/.exec(planOf()).slice(1).join("=")] }))
   })
 
   it("does not exist with SASL or required certificates", () => {

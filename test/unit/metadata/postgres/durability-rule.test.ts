@@ -32,7 +32,7 @@ it.each([
   ['"us-west-2-copy-in-us-east-1"', {}, "is in the primary's region"],
   ['2 ("us-east-1-b", "us-west-2")', { connected: ["us-east-1-b", "US-EAST-1-B"] }, "is in the primary's region"],
   ['FIRST 2 ("us-west-2", a, b)', {}, '"a" is unknown'],
-  ['ANY 1 ("database-2","database-3")', {}, "metadata.standby.remote=true"],
+  ['ANY 1 ("database-2","database-3")', {}, "metadata.standby.remote: true"],
   ['"us-west-22"', {}, "is unknown"],
   ['"a,""(b"', {}, String.raw`"a,\"(b" is unknown`],
   ["ANY 1 (*)", { connected: ["us-west-2", "walreceiver"] }, '"walreceiver" is unknown'],
