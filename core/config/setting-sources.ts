@@ -5,7 +5,7 @@
  * Every value is validated, even an overridden one, because it applies as soon as the override is removed. A problem
  * names the setting as it is spelled in its source.
  */
-import { shellWord } from "#core/model/text/user-text.ts"
+import { shellWord } from "#core/model/text/shell-words.ts"
 import { type BucketClass } from "./bucket-class.ts"
 import { type Problem } from "./problem.ts"
 import { parseSetting } from "./setting.ts"

@@ -6,8 +6,13 @@
  * means that a value is unknown or does not apply. Times are in UTC.
  */
 import * as all from "./sections/all.ts"
+import { type Notice } from "./view.ts"
 
 export const SECTIONS = Object.values(all).sort((left, right) => left.position - right.position)
+
+/** Returns the notices of all sections. */
+export const noticesOf = (status: ClusterStatus): ReadonlyArray<Notice> =>
+  SECTIONS.flatMap(({ notices }) => notices?.(status) ?? [])
 
 /** The intersection of the fields that the sections show. */
 export type ClusterStatus = (typeof SECTIONS)[number]["view"] extends (status: infer All) => unknown ? All : never

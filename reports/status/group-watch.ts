@@ -4,7 +4,7 @@
  */
 import { Context, Effect, Layer } from "effect"
 import { IndexPages } from "#core/fetch/index-pages.ts"
-import { type GroupLag, hasSubscriptions, NO_OFFSET, surveyLags } from "#core/groups/coordinator/group-lag.ts"
+import { type GroupLag, hasSubscriptions, surveyLags } from "#core/groups/coordinator/group-lag.ts"
 import { type Owner, ownersOf } from "#core/groups/coordinator/partition-owners.ts"
 import { isBehind, type Mark, observePaces, type Position } from "#core/groups/rules/pace.ts"
 import { CommitLog } from "#core/log/commit-log.ts"
@@ -66,12 +66,11 @@ export const observeGroups = Effect.fnUntraced(function* (state: LogState, earli
   return marks
 })
 
-/** Omits the partitions without an offset, which look stalled if a consumer has started at their end. */
 export const laggingSeriesOf = (marks: GroupMarks): ReadonlyArray<Observation> =>
   marks
     .entries()
     .flatMap(([group, own]) => {
-      const behind = own.values().filter(({ pace, offset }) => isBehind(pace) && offset !== NO_OFFSET)
+      const behind = own.values().filter(({ pace }) => isBehind(pace))
       const byPace = Map.groupBy(behind, ({ pace }) => pace)
       return Array.from(byPace, ([condition, { length }]) => ({ value: length, attributes: { group, condition } }))
     })

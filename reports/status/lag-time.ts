@@ -3,7 +3,7 @@
  *
  * It uses commit times, because producers may choose any timestamp. The result is exact while the unconsumed runs are in
  * memory. Otherwise it is a lower bound: only one index page is read for each group, and a merged run has the commit time of
- * its newest input.
+ * its newest input. It is also a lower bound if a partition without an offset has records, which the group may never read.
  */
 import { Effect } from "effect"
 import { type IndexPages } from "#core/fetch/index-pages.ts"
@@ -20,7 +20,7 @@ export interface LagTime {
   readonly isLagMsLowerBound: boolean
 }
 
-type Measured = Pick<GroupLag, "forEachPartition" | "isLowerBound" | "partitions">
+type Measured = Pick<GroupLag, "forEachPartition" | "isLowerBound" | "partitions" | "uncommitted">
 
 /** An unconsumed record whose run is in an index page. */
 interface PagedRecord {
@@ -54,17 +54,15 @@ export const makeLagTimer = (pages: Pages) => {
 
 const backlogOf = (group: Measured) => {
   const found = { residentMs: Infinity, isLowerBound: group.isLowerBound, paged: undefined as PagedRecord | undefined }
-  let visited = 0
   group.forEachPartition((log, groupOffset, lag) => {
-    visited += 1
     if (lag === 0) return
     const offset = Math.max(groupOffset, log.logStartOffset)
     const resident = Math.max(offset, log.residentOffset)
     if (resident < log.highWatermark) found.residentMs = Math.min(found.residentMs, commitTimeOf(log, resident))
     if (resident > offset) found.isLowerBound = true
     if (resident > offset && lag > (found.paged?.lag ?? 0)) found.paged = { log, offset, lag }
-  }, statusLimits.statusUncommittedPartitionsMax)
-  return { ...found, isLowerBound: found.isLowerBound || visited < group.partitions }
+  }, 0)
+  return { ...found, isLowerBound: found.isLowerBound || group.uncommitted > 0 }
 }
 
 const keyOf = ({ log, offset }: PagedRecord): string => `${log.topic.topicId} ${log.partition} ${offset}`

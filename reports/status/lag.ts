@@ -1,9 +1,12 @@
 /** How the status shows the lag of a consumer group or a share group [pure]. core/groups/coordinator/group-lag.ts computes it. */
-import { countText } from "#core/model/text/formatting.ts"
+import { countText, firstItemsText, plural } from "#core/model/text/formatting.ts"
+import { commandAbout } from "#core/model/text/shell-words.ts"
 import { type Shortened } from "#core/model/collections/shortened.ts"
 import { type Condition, isBehind, type Pace, urgencyOf } from "#core/groups/rules/pace.ts"
-import { type Cell, type Content, exactText, UNKNOWN } from "./cell.ts"
-import { type Block, note, sortedBy } from "./view.ts"
+import { type Cell, exactText, UNKNOWN } from "./cell.ts"
+import { ownAddressOf, type Overview } from "./overview/overview.ts"
+import { remedy } from "./overview/remedies.ts"
+import { type Block, nameOf, note, type Notice, sortedBy } from "./view.ts"
 
 /** The optional fields are absent if they would be 0 or false. */
 export interface LagFields {
@@ -95,31 +98,74 @@ const CONDITION_CELLS: Readonly<Record<Condition | Pace, Cell & { readonly hint:
   unknown: { ...UNKNOWN, hint: "The offsets have not been observed for long enough, or cannot be read." }
 }
 
-export const conditionCell = (condition: Condition | Pace = "unknown"): Cell & { readonly hint: string } =>
-  CONDITION_CELLS[condition]
-
-/** Explains a group's condition and its lag, and says how to find the cause of a problem. */
-export const conditionNotes = (group: Lagging): ReadonlyArray<Block> => [
-  note(undefined, conditionCell(group.condition).hint, ...lagNotes(group)),
-  note("Next", ...(isBehind(group.condition) ? NEXT_STEP : []))
-]
-
-const NEXT_STEP: ReadonlyArray<Content> = [
-  "this command names the clients, and shows how to see and skip the record that the group has reached.",
-  { text: "meridian group describe GROUP", tone: "command" }
-]
-
-interface Lagging extends LagFields {
-  readonly condition?: Condition
-  readonly pace?: Pace
+const NO_OFFSET_YET: Cell & { readonly hint: string } = {
+  text: "no offset yet",
+  tone: "unknown",
+  hint: "Without an offset, progress is unknown. The consumer may have started at the end, or not finished its first record."
 }
 
-/** Puts the worst lag first. Rows that keep up are sorted by name, because they would swap places every second. */
+/** A group or a partition. */
+export interface Lagging extends LagFields {
+  readonly condition?: Condition
+  readonly pace?: Pace | null
+  /** Null if no coordinator responds. */
+  readonly state?: string | null
+}
+
+export const conditionCell = (item: Lagging): Cell & { readonly hint: string } => {
+  const condition = item.condition ?? item.pace ?? "unknown"
+  const lacksOffset = condition === "unknown" && item.uncommittedRecords !== undefined && item.state !== null
+  return lacksOffset ? NO_OFFSET_YET : CONDITION_CELLS[condition]
+}
+
+/** Explains a group's condition and its lag, and says how to find the cause of a problem. */
+export const conditionNotes = (group: Lagging & { readonly name: string }, status: Overview): ReadonlyArray<Block> => {
+  const explanation = note(undefined, conditionCell(group).hint, ...lagNotes(group))
+  if (!isBehind(group.condition)) return [explanation]
+  const flags = ["--bootstrap-server", ownAddressOf(status)]
+  // A name that the status has truncated would select no group.
+  const describe = group.name.endsWith("…") ? undefined : commandAbout("group describe", group.name, flags)
+  const text = describe ?? `meridian group list ${flags.join(" ")}`
+  return [explanation, note("Next", "this command shows which clients hold the group back.", { text, tone: "command" })]
+}
+
+/** The order of groups and partitions in every list: by condition, and then by the records that wait or were missed. */
+export const rankOf = ({ lag, missedRecords = 0, pace, condition }: Lagging): number =>
+  urgencyOf(condition ?? pace ?? undefined, (lag ?? -1) + missedRecords)
+
+/** Puts the worst first. Rows that keep up are sorted by name, because they would swap places every second. */
 export const worstFirst = <Item extends Lagging>(
   items: Shortened<Item>,
   keyOf: (item: Item) => string
 ): Shortened<Item> => {
-  const rankOf = ({ lag, missedRecords = 0, pace, condition }: Item): number =>
-    (condition ?? pace) === "keeping-up" ? 0.5 : urgencyOf(pace, (lag ?? -1) + missedRecords)
-  return { ...items, shown: sortedBy(items, keyOf).shown.toSorted((left, right) => rankOf(right) - rankOf(left)) }
+  const steadyRankOf = (item: Item): number => ((item.condition ?? item.pace) === "keeping-up" ? 0.5 : rankOf(item))
+  const shown = sortedBy(items, keyOf).shown.toSorted((left, right) => steadyRankOf(right) - steadyRankOf(left))
+  return { ...items, shown }
+}
+
+/** Returns what a search finds a group by, besides its name. */
+export const keywordsOf = (
+  group: Lagging & {
+    readonly clients?: ReadonlyArray<GroupClient>
+    readonly partitions?: Shortened<PartitionLagFields & { readonly owner?: GroupClient }>
+  }
+): ReadonlyArray<string> => {
+  const partitions = group.partitions?.shown ?? []
+  const clients = [...(group.clients ?? []), ...partitions.flatMap(({ owner }) => owner ?? [])]
+  return [conditionCell(group).text, ...partitions.map(({ topic }) => topic), ...clients.map(clientText)]
+}
+
+const STALLED_NAMED = 3
+
+/** A stalled group is its application's problem, so it is a notice and leaves the cluster healthy. */
+export const stalledNotices = (
+  kind: string,
+  groups: Shortened<Lagging & { readonly name: string }>
+): ReadonlyArray<Notice> => {
+  const names = sortedBy(groups, nameOf).shown.flatMap(({ name, condition }) => (condition === "stalled" ? name : []))
+  if (names.length === 0) return []
+  const bound = names.length === groups.shown.length && groups.total > names.length ? "at least " : ""
+  const list = firstItemsText(names.slice(0, STALLED_NAMED), names.length)
+  const text = `${bound}${plural(names.length, kind)} ${names.length === 1 ? "is" : "are"} stalled: ${list}`
+  return [{ text, ...remedy("lag", "Open a group below to see where it has stopped.") }]
 }

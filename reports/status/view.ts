@@ -8,6 +8,7 @@
  * - A view escapes nothing. Both renderers treat every string as plain text.
  */
 import { type Overview } from "./overview/overview.ts"
+import { type Remedy } from "./overview/remedies.ts"
 import { type Shortened } from "#core/model/collections/shortened.ts"
 import { type Column, type Content } from "./cell.ts"
 
@@ -21,6 +22,12 @@ export interface SectionView<Fields = unknown> {
   readonly isWide?: boolean
   /** A section without blocks is not shown. */
   readonly view: (status: Overview & Fields) => ReadonlyArray<Block>
+  /** Returns what needs attention although the cluster works. It is shown with the problems. */
+  readonly notices?: (status: Overview & Fields) => ReadonlyArray<Notice>
+}
+
+export interface Notice extends Remedy {
+  readonly text: string
 }
 
 /**
@@ -58,6 +65,7 @@ export interface Table {
 /** The contents of a row are computed on demand, because the page shows only a few rows of a long table. */
 export interface Row {
   readonly name: string
+  readonly keywords: () => ReadonlyArray<string>
   readonly cells: () => ReadonlyArray<Content>
   readonly details: (() => ReadonlyArray<Block>) | undefined
 }
@@ -99,15 +107,18 @@ export const table = <Item>(
   options: {
     /** Identifies a row. The page's search field matches this name. */
     readonly nameOf: (item: Item) => string
+    /** Returns the other texts that the search field matches. */
+    readonly keywordsOf?: (item: Item) => ReadonlyArray<string>
     readonly columns: ReadonlyArray<Column<Item>>
     /** Returns what the page shows below a selected row. */
     readonly details?: (item: Item) => ReadonlyArray<Block>
   }
 ): Block => {
-  const { nameOf, columns, details } = options
+  const { nameOf, keywordsOf, columns, details } = options
   const { shown, total } = "shown" in items ? items : { shown: items, total: items.length }
   const rowOf = (item: Item): Row => ({
     name: nameOf(item),
+    keywords: () => keywordsOf?.(item) ?? [],
     cells: () => columns.map(({ cell }) => cell(item)),
     details: details && (() => details(item))
   })

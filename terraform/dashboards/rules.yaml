@@ -245,7 +245,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "Group {{ $labels.group }} has members, but does not advance in {{ $value }} partitions"
-          description: A client hangs, or fails on a record. `meridian group describe` names the client, and shows how to see and skip the record.
+          description: A client hangs, or fails on a record. `meridian group describe` names the client, and shows the record at which it has stopped.
 
       - alert: MeridianGroupSlow
         expr: |

@@ -8,7 +8,7 @@
  * resource names, and an administrator pastes the commands into a shell. So every word is quoted, and no command is
  * printed for a name that has a special meaning in an ACL, such as the wildcard.
  */
-import { shellWord } from "#core/model/text/user-text.ts"
+import { shellWord } from "#core/model/text/shell-words.ts"
 import { Effect } from "effect"
 import { AclsCommand } from "#core/security/requests/denials-request.ts"
 import { type AgentDenials, type ReportedDenial } from "#core/security/authorization/denial-report.ts"

@@ -26,7 +26,7 @@ const observeMs = defaulted(
 
 const list = command("list", {
   summary:
-    "Lists consumer groups and share groups by descending lag, with their condition and the client that holds each back",
+    "Lists consumer groups and share groups with the stalled ones first, and shows their condition and the client that holds each back",
   changes: "nothing",
   examples: ["meridian group list", "meridian group list 'billing-*' --observe 0s"],
   flags: {

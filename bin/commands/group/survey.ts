@@ -18,8 +18,7 @@ import {
   observePaces,
   type Pace,
   paceOf,
-  type Position,
-  urgencyOf
+  type Position
 } from "#core/groups/rules/pace.ts"
 import { sumOf } from "#core/model/collections/sum-of.ts"
 import { durationText, plural } from "#core/model/text/formatting.ts"
@@ -27,7 +26,7 @@ import { errorCodes } from "#core/protocol/error-codes.ts"
 import { batchBytes, isControl, walkBatches } from "#core/records/batch-header.ts"
 import { RecordCursor } from "#core/records/record-cursor.ts"
 import { monotonicMs } from "#core/runtime/monotonic.ts"
-import { type GroupClient, hostOf, type LagFields, lagFieldsOf } from "#reports/status/lag.ts"
+import { type GroupClient, hostOf, type LagFields, lagFieldsOf, rankOf } from "#reports/status/lag.ts"
 import { timeoutMs } from "../shared/admin-client.ts"
 import { print } from "../shared/output.ts"
 import { type Extent, placesOf, placeText, readExtents } from "../shared/partitions.ts"
@@ -61,7 +60,7 @@ export interface GroupReport extends LagFields {
   readonly partitions: ReadonlyArray<PartitionReport>
 }
 
-/** Returns the groups by descending lag. It ends as soon as all conditions are known, or after `observeMs`. */
+/** Returns the groups, the worst first. It ends as soon as all conditions are known, or after `observeMs`. */
 export const surveyGroups = Effect.fnUntraced(function* (
   cluster: Cluster,
   isSelected: (name: string) => boolean,
@@ -85,19 +84,18 @@ export const surveyGroups = Effect.fnUntraced(function* (
     }
     const remainingMs = first.atMs + observeMs - nowMs
     const isUndecided = ({ groupId, state }: ReadGroup): boolean =>
-      state === "Stable" && [...marks.get(groupId)!.values()].some(({ pace }) => pace === "unknown")
+      state === "Stable" &&
+      [...marks.get(groupId)!.values()].some(({ pace, offset }) => pace === "unknown" && offset >= 0)
     pending = remainingMs > 0 ? groups.filter(isUndecided) : []
     if (pending.length === 0) break
     const what = `${plural(pending.length, "group")} with lag for up to ${durationText(observeMs)}`
     if (isFirst) yield* print(`observing ${what} (--observe 0s does not wait)\n`)
     yield* Effect.sleep(Math.min(groupCommandLimits.observePauseMs, remainingMs))
   }
-  return [...reports.values()].sort((a, b) => sizeOf(b) - sizeOf(a) || NAMES.compare(a.name, b.name))
+  return [...reports.values()].sort((a, b) => rankOf(b) - rankOf(a) || NAMES.compare(a.name, b.name))
 })
 
 const NAMES = new Intl.Collator("en", { numeric: true })
-
-const sizeOf = ({ lag, missedRecords = 0 }: LagFields): number => (lag ?? -1) + missedRecords
 
 interface Bounds {
   readonly view: View
@@ -245,7 +243,6 @@ const reportOf = (
     ...row,
     pace: members.length === 0 ? null : paceOf(marks.get(placeText(row)), row.lag)
   }))
-  const rankOf = (row: PartitionReport): number => urgencyOf(row.pace ?? undefined, sizeOf(row))
   const paces = new Set(partitions.map(({ pace }) => pace ?? "unknown"))
   if (isLowerBound) paces.add("unknown")
   const sum = (field: "lag" | "missedRecords" | "uncommittedRecords"): number => sumOf(rows, (row) => row[field] ?? 0)

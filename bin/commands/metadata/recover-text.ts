@@ -1,7 +1,7 @@
 /** What `meridian metadata rebuild` and `recover` say about a possible loss, and about the next step. */
 import { Effect } from "effect"
 import { isoTime } from "#core/model/text/formatting.ts"
-import { shellWord } from "#core/model/text/user-text.ts"
+import { shellWord } from "#core/model/text/shell-words.ts"
 import { type MetadataError } from "#core/ports/metadata-store.ts"
 import { inspectBucket } from "#replication/buckets/bucket-identity.ts"
 import { committableRange } from "#replication/recovery/unknown-segments.ts"

@@ -6,7 +6,7 @@ import { agoText } from "#core/model/text/formatting.ts"
 import { forecastOf, forecastTitle } from "#reports/status/overview/forecast-words.ts"
 import { allAgents, type StatusProblem } from "#reports/status/overview/overview.ts"
 import { problemText, survivalText } from "#reports/status/overview/words.ts"
-import { type ClusterStatus, SECTIONS } from "#reports/status/cluster-status.ts"
+import { type ClusterStatus, noticesOf, SECTIONS } from "#reports/status/cluster-status.ts"
 import { type Cell, cellOf, type Content } from "#reports/status/cell.ts"
 import { type Block, blocksFor, facts } from "#reports/status/view.ts"
 import { type Lines, printable, textTable } from "../shared/output.ts"
@@ -40,10 +40,11 @@ export const statusText = (status: ClusterStatus, paint: Paint = PLAIN): string 
     const { tone, clauses } = forecastOf(loss)
     return [loss.region, { tone, text: clauses.join("; ") }] as const
   })
+  const notices = noticesOf(status).map(({ text }) => paint("warning", printable(text)))
+  const none = notices.length === 0 ? "no problems" : "the cluster itself has no problems"
+  const listed = ["problems:", ...problems.flatMap((each) => problemLines(each, status, paint))]
   paragraphs.push(
-    problems.length === 0
-      ? ["no problems"]
-      : ["problems:", ...problems.flatMap((each) => problemLines(each, status, paint))],
+    problems.length === 0 ? [...notices, none] : [...notices, ...listed],
     linesOf(facts(forecastTitle(ifRegionLost), losses), paint)
   )
   return paragraphs.map((lines) => `${lines.join("\n")}\n`).join("\n")

@@ -9,6 +9,8 @@
  *     the offset reaches the goal      keeping up
  *     it changes, but falls short      slow
  *     it does not change               stalled
+ *
+ * Without an offset, the pace is unknown. The consumer may have started at the end of the partition, or may never commit.
  */
 import { paceLimits } from "./limits.ts"
 
@@ -44,7 +46,8 @@ const markOf = (last: Mark | undefined, now: Position, nowMs: number, windowMinM
   const { offset, endOffset: goal, lag, isSubscribed } = now
   const fresh = { offset, sinceMs: nowMs, goal, goalSetMs: nowMs, waitsMs: last?.waitsMs ?? ([0, 0] as const) }
   if (!isSubscribed) return { ...fresh, pace: "unsubscribed" }
-  if (last === undefined || last.pace === "unsubscribed") return { ...fresh, pace: lag === 0 ? "caught-up" : "unknown" }
+  if (last === undefined || last.pace === "unsubscribed" || offset < 0 || last.offset < 0)
+    return { ...fresh, pace: lag === 0 ? "caught-up" : "unknown" }
   if (last.pace === "caught-up") return { ...fresh, pace: lag === 0 ? "caught-up" : "keeping-up" }
 
   // An application that regularly commits only once a minute, as Kafka Connect does, gets a longer window.
@@ -92,9 +95,11 @@ export const paceOf = (mark: Mark | undefined, lag: number | null): Pace => {
 
 export const isBehind = (pace: Pace | Condition | undefined): boolean => pace === "stalled" || pace === "slow"
 
-/** Ranks a partition: stalled ones come first, then slow ones, and otherwise those with more lag. */
-export const urgencyOf = (pace: Pace | undefined, lag: number): number =>
-  (pace === "stalled" ? 2 : pace === "slow" ? 1 : 0) * 2 ** 50 + lag
+const URGENCIES: Partial<Record<Pace | Condition, number>> = { stalled: 3, slow: 2, rebalancing: 1 }
+
+/** Ranks a partition or a group: stalled ones come first, then slow and rebalancing ones, and otherwise those with more lag. */
+export const urgencyOf = (pace: Pace | Condition | undefined, lag: number): number =>
+  (URGENCIES[pace ?? "unknown"] ?? 0) * 2 ** 50 + lag
 
 const REBALANCING: ReadonlySet<string> = new Set([
   "PreparingRebalance",

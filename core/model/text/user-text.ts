@@ -49,8 +49,4 @@ export const escapeInvisible = (text: string): string =>
 export const escapeControls = (text: string): string =>
   escapeInvisible(text.replace(/\p{Cc}|\\(?=u[0-9a-f]{4})/gu, escapeCodeUnit))
 
-/** Quotes a word of a suggested command. Only names that Meridian has validated, such as a topic's, need no quoting. */
-export const shellWord = (word: string): string =>
-  /^[\w.,:/@-][\w.,:/@=-]*$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`
-
 const escapeCodeUnit = (unit: string): string => `\\u${unit.charCodeAt(0).toString(16).padStart(4, "0")}`

@@ -239,6 +239,10 @@ export const isLive = ({ state }: Pick<AgentStatus, "state">): boolean => state 
 export const allAgents = (status: Pick<Overview, "regions" | "agentGroups">): ReadonlyArray<AgentStatus> =>
   [...status.regions, ...status.agentGroups].flatMap(({ agents }) => agents)
 
+/** Returns the Kafka address of the agent that has responded, for the commands that the page suggests. */
+export const ownAddressOf = (status: Pick<Overview, "regions" | "agentGroups" | "answeredBy">): string =>
+  allAgents(status).find(({ name }) => name === status.answeredBy)?.address ?? "HOST:9092"
+
 export const isServing = ({ roles }: Pick<AgentStatus, "roles">): boolean => roles.includes("serve")
 
 export interface BucketStatus {

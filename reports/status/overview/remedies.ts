@@ -19,6 +19,7 @@ export const RUNBOOKS = {
   forwarding: "docs/reference/status.md#forwarded-topics",
   guestListeners: "docs/reference/placements.md#clients-of-pinned-topics",
   inline: "docs/reference/databases.md#inline-records",
+  lag: "docs/operations.md#a-consumer-lags",
   limits: "docs/reference/limits.md#monitored-limits",
   lostRecords: "docs/disasters.md#records-are-lost",
   lostRows: "docs/disasters.md#the-database-has-lost-rows",

@@ -3,9 +3,9 @@
  *
  * A hidden tab does not poll. While the agent does not respond, the page keeps the last status and marks it as stale.
  */
-import { type ClusterStatus, SECTIONS } from "../cluster-status.ts"
+import { type ClusterStatus, noticesOf, SECTIONS } from "../cluster-status.ts"
 import { forecastTitle } from "../overview/forecast-words.ts"
-import { allAgents, isLive } from "../overview/overview.ts"
+import { isLive, ownAddressOf } from "../overview/overview.ts"
 import { type Block, blocksFor } from "../view.ts"
 import { choicesOf, renderBlocks, renderFigure } from "./blocks.ts"
 import { byId, patch } from "./dom.ts"
@@ -73,12 +73,12 @@ const show = (status: ClusterStatus): void => {
   showHeadline(headlineOf(status))
   const figures = shown.views.flat().filter((block) => block.kind === "figure")
   patch(byId("figures"), figures.map(renderFigure))
-  patch(byId("problems"), renderProblems(status))
-  setText("problems-count", String(status.problems.length || ""))
+  const notices = noticesOf(status)
+  patch(byId("problems"), renderProblems(status, notices))
+  setText("problems-count", String(status.problems.length + notices.length || ""))
   setText("loss-title", forecastTitle(status.ifRegionLost))
   patch(byId("suggestion"), suggestionOf(status))
-  const address = allAgents(status).find(({ name }) => name === status.answeredBy)?.address
-  setText("command", `meridian status --watch --bootstrap-server ${address}`)
+  setText("command", `meridian status --watch --bootstrap-server ${ownAddressOf(status)}`)
   setText("source", `Reported by ${status.answeredBy}. Every agent serves this page for the whole cluster.`)
   redraw()
 }

@@ -12,13 +12,14 @@ export interface Page<Item> {
   readonly summary: string
 }
 
-/** The search is a case-insensitive substring match on the name. */
-export const pageOf = <Item extends { readonly name: string }>(
+/** The search is a case-insensitive substring match on the name and the keywords. */
+export const pageOf = <Item extends { readonly name: string; readonly keywords?: () => ReadonlyArray<string> }>(
   { shown, total }: Shortened<Item>,
   request: { readonly search: string; readonly index: number }
 ): Page<Item> => {
   const search = request.search.trim().toLowerCase()
-  const matches = shown.filter(({ name }) => name.toLowerCase().includes(search))
+  const isMatch = (text: string): boolean => text.toLowerCase().includes(search)
+  const matches = shown.filter(({ name, keywords }) => isMatch(name) || keywords?.().some(isMatch))
   const lastIndex = Math.max(0, Math.ceil(matches.length / ROWS_PER_PAGE) - 1)
   const index = Math.max(0, Math.min(request.index, lastIndex))
   const first = index * ROWS_PER_PAGE

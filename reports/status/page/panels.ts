@@ -2,6 +2,8 @@
 import { agoText } from "#core/model/text/formatting.ts"
 import { forecastOf } from "../overview/forecast-words.ts"
 import { type Overview, type RegionLoss, type StatusProblem } from "../overview/overview.ts"
+import { type Remedy } from "../overview/remedies.ts"
+import { type Notice } from "../view.ts"
 import { problemText } from "../overview/words.ts"
 import { isPlanned } from "./conditions.ts"
 import { type Markup, tag } from "./markup.ts"
@@ -37,9 +39,8 @@ export const renderLoss = (loss: RegionLoss, { pressed }: Preview, change: (prev
   return tag("li", { key: region }, button)
 }
 
-export const renderProblems = (status: Overview): ReadonlyArray<Markup> => {
-  if (status.problems.length === 0) return [tag("li", { class: "unknown" }, "No problems are reported.")]
-  return status.problems.map((problem) =>
+export const renderProblems = (status: Overview, notices: ReadonlyArray<Notice> = []): ReadonlyArray<Markup> => {
+  const problems = status.problems.map((problem) =>
     tag(
       "li",
       { key: problemKey(problem) },
@@ -50,10 +51,15 @@ export const renderProblems = (status: Overview): ReadonlyArray<Markup> => {
       renderRemedy(problem)
     )
   )
+  const noticed = notices.map((notice) =>
+    tag("li", { key: notice.text }, tag("span", { class: "warning" }, notice.text), renderRemedy(notice))
+  )
+  const all = [...problems, ...noticed]
+  return all.length > 0 ? all : [tag("li", { class: "unknown" }, "No problems are reported.")]
 }
 
 /** Every second part of the advice is a command. The link is relative, so that it also works behind a proxy. */
-const renderRemedy = ({ advice, runbook }: StatusProblem): Markup => {
+const renderRemedy = ({ advice, runbook }: Remedy): Markup => {
   const wordsOf = (command: string) => command.split(/( )/).map((word) => (word === " " ? word : tag("span", {}, word)))
   const parts = advice.split("`").map((part, index) => (index % 2 === 0 ? part : tag("code", {}, ...wordsOf(part))))
   return tag("p", { class: "advice" }, ...parts, " ", tag("a", { href: runbook }, "Runbook"))

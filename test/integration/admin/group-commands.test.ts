@@ -76,8 +76,10 @@ const joinClassic = async (accepted, groupId: string, topic: string, partitions:
     protocols,
     ...timeouts
   })
-  const assignments = [{ memberId, assignment: encodeAssignment(0, { assignedPartitions: [{ topic, partitions }] }) }]
-  const sync = () => accepted(SyncGroup, 2, { groupId, memberId, generationId, assignments })
+  const sync = (more = []) => {
+    const assignment = encodeAssignment(0, { assignedPartitions: [{ topic, partitions }, ...more] })
+    return accepted(SyncGroup, 2, { groupId, memberId, generationId, assignments: [{ memberId, assignment }] })
+  }
   return { memberId, generationId, sync }
 }
 
@@ -88,11 +90,13 @@ it.live(
     const { memberId, generationId, sync } = await joinClassic(accepted, name, "orders", [0, 1])
     assert.include(await run(describe, name), "group ship ping: rebalancing.")
     await sync()
-    assert.match(await run(describe, name), /^orders 0 none 10 up to 10 stalled /m)
-    assert.notInclude(await run(describe, name), "group reset")
+    const started = await run(describe, name)
+    assert.match(started, /^group ship ping: no offset yet\..*^orders 0 none 10 up to 10 no offset yet /ms)
+    assert.notMatch(started, /stalled|group reset|topic consume/)
+    assert.include(await run(list, name), "ship ping classic no offset yet 1 up to 10 - -")
     const topics = [{ name: "orders", partitions: [{ partitionIndex: 0, committedOffset: 4, committedMetadata: "" }] }]
     await client.request(OffsetCommit, 5, { groupId: name, memberId, generationIdOrMemberEpoch: generationId, topics })
-    assert.include(await run(describe, name, { observeMs: 0 }), "group ship ping: unknown.")
+    assert.match(await run(describe, name, { observeMs: 0 }), /^group ship ping: unknown\.(?!.*group reset)/s)
     const text = await run(describe, name)
     assert.match(text, /^orders 0 4 10 6 stalled \S+ \(127.0.0.1\)\norders 1 none 0 0 caught up /m)
     assert.include(text, "meridian topic consume orders --partition 0 --offset 4 --count 1 --bootstrap-server")
@@ -101,10 +105,10 @@ it.live(
       "meridian group reset 'ship ping' --topic orders --partition 0 --to-offset 5 --bootstrap-server"
     )
 
-    await run(reset, "audit", { topics: ["orders"], toLatest: true, create: "consumer" })
+    await run(reset, "audit", { topics: ["orders"], toEarliest: true, create: "consumer" })
     assert.match(
       await run(list, "*"),
-      /^ship ping classic stalled 1 6 orders\/0 \S+ \(127.0.0.1\)\naudit classic no members 0 0 - -\n$/m
+      /^ship ping classic stalled 1 6 orders\/0 \S+ \(127.0.0.1\)\naudit classic no members 0 10 orders\/0 -\n$/m
     )
     assert.lengthOf((await json(list, "a*")).groups, 1)
 
@@ -125,12 +129,20 @@ it.live(
     await produce(client, "refunds", batchAt(2_500))
     await run(reset, "app", { topics: ["refunds"], toEarliest: true, create: "consumer" })
     await run(reset, "app", { topics: ["orders"], partition: 0, toOffset: 3 })
-    assert.match(await run(describe, "app"), /Any of 2 partitions .*reset app --topic refunds .* --to-offset 1 /s)
+    const stopped = await run(describe, "app")
+    assert.include(stopped, "topic consume refunds --partition 0 --offset 0 ")
+    const member = await joinClassic(accepted, "app", "orders", [0], "refunds")
+    await member.sync([{ topic: "refunds", partitions: [0] }])
+    const both = await run(describe, "app")
+    assert.match(both, /Any of 2 partitions .*topic consume refunds --partition 0 --offset 0 /s)
+    await accepted(LeaveGroup, 2, { groupId: "app", memberId: member.memberId })
     // The client does not own refunds/0, so that record cannot block it.
     await (await joinClassic(accepted, "app", "orders", [0], "refunds")).sync()
-    const text = await run(describe, "app")
-    assert.include(text, "reset app --topic orders --partition 0 --to-offset 4 ")
-    assert.notInclude(text, "Any of")
+    const own = await run(describe, "app")
+    assert.include(own, "topic consume orders --partition 0 --offset 3 ")
+    assert.notInclude(own, "Any of")
+    // Neither a stopped application nor a stall in several partitions points at one record.
+    for (const text of [stopped, both, own]) assert.notInclude(text, "group reset")
   })
 )
 
@@ -200,7 +212,7 @@ it.live(
       topicPartitions: []
     })
     assert.match(await run(describe, "workers"), /^orders 0 7 10 3 stalled shared$/m)
-    assert.match(await run(describe, "new"), /^orders 0 none 10 up to 3 stalled \S+ \(127.0.0.1\)$/m)
+    assert.match(await run(describe, "new"), /^orders 0 none 10 up to 3 no offset yet \S+ \(127.0.0.1\)$/m)
     for (const name of ["workers", "new"]) assert.match(await run(remove, name), /^exit 2: .* has 1 member/)
   })
 )
@@ -215,10 +227,14 @@ it.live(
       await produce(client, "ledger", { ...batchAt(startMs + 10 * index), baseSequence: 0 }, transaction)
       if (outcome !== "open") await endTransaction(client, transaction, outcome)
     }
-    const stepsAt = async (toOffset: number, name = "app") => (
-      await run(reset, name, { topics: ["ledger"], toOffset, create: "consumer" }),
-      run(describe, name)
-    )
+    const stepsAt = async (toOffset: number, name = "app", ...others) => {
+      await run(reset, name, { topics: ["ledger"], toOffset, create: "consumer" })
+      const { memberId, sync } = await joinClassic(accepted, name, "ledger", [0], ...others)
+      await sync(others.map((topic) => ({ topic, partitions: [0] })))
+      const text = await run(describe, name)
+      await accepted(LeaveGroup, 2, { groupId: name, memberId })
+      return text
+    }
     assert.match(await stepsAt(1), /--offset 4 --count 1 .*--to-offset 5 /s)
     // A read_uncommitted consumer is stuck at the aborted record, and must not skip the committed one after it.
     for (const offset of [1, 2])
@@ -228,9 +244,14 @@ it.live(
     await client.createTopic("later")
     await produce(client, "later", batchAt(startMs + 15))
     await run(reset, "both", { topics: ["later"], toEarliest: true, create: "consumer" })
-    assert.match(await stepsAt(2, "both"), /Any of 2 partitions .*topic consume ledger .* --read-uncommitted /s)
+    assert.match(
+      await stepsAt(2, "both", "later"),
+      /Any of 2 partitions .*topic consume ledger .* --read-uncommitted /s
+    )
     assert.include(await stepsAt(6), "--offset 6 --count 1 --read-uncommitted ")
     assert.notInclude(await stepsAt(6), "group reset")
+    // The client may be stuck in the topic in which it has no offset.
+    assert.notInclude(await stepsAt(0, "partly", "later"), "group reset")
     assert.match(await stepsAt(0, "-app"), /group reset --topic .* -- -app\n/)
     assert.notInclude(await stepsAt(0, "a\tpp"), "group reset")
 

@@ -140,7 +140,7 @@ describe("a table", () => {
     assert.deepStrictEqual(namesOf(topicsView.view(sampleStatus({}, { topics }))), ["topic-11", "topic-9", "topic-10"])
   })
 
-  it("orders groups and their partitions by lag, except for those that keep up, whose lag changes every second", () => {
+  it("orders groups and their partitions by condition and lag, except for those that keep up, whose lag changes every second", () => {
     const shown = [
       ["a", 10, 0],
       ["a", 2, 0],
@@ -154,7 +154,7 @@ describe("a table", () => {
       ["worst", 5_000, "slow"]
     ].map(([name, lag, condition]) => ({ name, lag, condition, partitions: { total: 3, shown } }))
     const blocks = groupsView.view(sampleStatus({}, { groups: { total: 5, shown: groups } }))
-    assert.deepStrictEqual(namesOf(blocks), ["worst", "small", "p-9", "p-10", "idle"])
+    assert.deepStrictEqual(namesOf(blocks), ["small", "worst", "p-9", "p-10", "idle"])
     assert.deepStrictEqual(namesOf(blocks[0].rows.shown[0].details().slice(-1)), ["a-3 0", "a 2", "a 10"])
   })
 })

@@ -69,6 +69,13 @@ describe("the pace of a partition", () => {
     assert.deepEqual(changes(observe(30, () => ({ offset: 0, endOffset: 9, isSubscribed: false }))), ["0 unsubscribed"])
   })
 
+  it("is not stalled without an offset, because the consumer may have started at the end", () => {
+    const started = (second: number) => ({ offset: second < 60 ? -1 : 1_005, endOffset: second < 58 ? 1_000 : 1_010 })
+    assert.deepEqual(changes(observe(100, started)), ["0 unknown", "75 stalled"])
+    const neverCommits = (second: number) => ({ offset: -1, endOffset: second, lag: second })
+    assert.deepEqual(changes(observe(100, neverCommits)), ["0 caught-up", "1 unknown"])
+  })
+
   it("is unknown without an observation or without a lag", () => {
     assert.deepEqual([paceOf(undefined, 5), paceOf({ pace: "caught-up" }, null)], ["unknown", "unknown"])
   })

@@ -1,7 +1,7 @@
 /**
- * Lists the consumer groups that lag most, with the partitions in which they do, and the clients that own those.
+ * Lists the consumer groups that are most behind, with the partitions in which they are, and the clients that own those.
  *
- * The status lists at most `statusPartitionsMax` partitions in total. Groups with more lag get their share first, but
+ * The status lists at most `statusPartitionsMax` partitions in total. The worst groups get their share first, but
  * every listed group can show at least the partition in which it lags most.
  */
 import { Effect } from "effect"
@@ -31,8 +31,9 @@ export const makeCollector = (pages: Pages, watch: GroupWatch["Service"]): Colle
     collect: Effect.fnUntraced(function* ({ log, reports }: StatusSource) {
       const coordinated = reports.find(({ report }) => report.groups !== undefined)?.report.groups
       const known = new Map(coordinated?.map((group) => [group.name, group]))
-      const all = yield* rankGroups(log.state)
-      const listed = yield* withPartitions(all.slice(0, statusLimits.statusListedMax), watch.marks())
+      const marks = watch.marks()
+      const all = yield* rankGroups(log.state, marks, (name) => known.get(name)?.state ?? null)
+      const listed = yield* withPartitions(all.slice(0, statusLimits.statusListedMax), marks)
       const times = yield* measureTimes(
         listed.map(({ measured }) => measured),
         log.databaseMs
@@ -63,6 +64,7 @@ const JOINING: ReadonlySet<string> = new Set(["PreparingRebalance", "CompletingR
 
 interface RankedGroup {
   readonly name: string
+  readonly rank: number
   readonly measured: Omit<GroupLag, "byTopic">
   readonly records: GroupRecord["records"]
   readonly backlog?: ReturnType<typeof describePartitions>
@@ -71,21 +73,32 @@ interface RankedGroup {
 /** Hashing this many characters of a long name takes about as long as processing one offset. */
 const NAME_CHARACTERS_PER_OFFSET = 256
 
-/** Returns all groups by descending lag, including the records that they have missed. */
-const rankGroups = Effect.fnUntraced(function* (state: LogState) {
+/** Returns all groups, the worst first, so that no limit omits a stalled group in favor of one with more lag. */
+const rankGroups = Effect.fnUntraced(function* (
+  state: LogState,
+  marks: GroupMarks,
+  stateOf: (name: string) => string | null
+) {
   const groups: Array<RankedGroup> = []
   const yieldAfter = makeYielder(SLICE)
   const { ofGroup } = surveyLags(state)
   for (const group of state.groups()) {
     const { groupId, offsets, records } = group
     const { byTopic, ...measured } = ofGroup(group)
-    groups.push({ name: truncate(groupId), measured, records })
+    const name = truncate(groupId)
+    const paces = new Set(
+      marks
+        .get(groupId)
+        ?.values()
+        .map(({ pace }) => pace)
+    )
+    const rank =
+      measured.partitions === 0 ? -1 : urgencyOf(conditionOf(stateOf(name), paces), measured.lag + measured.missed)
+    groups.push({ name, rank, measured, records })
     const work = offsets.size + records.size + byTopic.size
     yield* yieldAfter(work + Math.ceil(groupId.length / NAME_CHARACTERS_PER_OFFSET))
   }
-  const rankOf = ({ measured }: RankedGroup): number =>
-    measured.partitions === 0 ? -1 : measured.lag + measured.missed
-  return groups.sort((left, right) => rankOf(right) - rankOf(left) || byName(left, right))
+  return groups.sort((left, right) => right.rank - left.rank || byName(left, right))
 })
 
 const withPartitions = Effect.fnUntraced(function* (groups: ReadonlyArray<RankedGroup>, marks: GroupMarks) {

@@ -8,16 +8,19 @@ import {
   conditionCell,
   conditionNotes,
   type GroupClient,
+  keywordsOf,
   lagCell,
   type LagFields,
   offsetText,
   type PartitionLagFields,
+  stalledNotices,
   worstFirst
 } from "../../lag.ts"
+import { type Overview } from "../../overview/overview.ts"
 import { type Block, facts, inTerminal, nameOf, note, onPage, type SectionView, table } from "../../view.ts"
 
 export interface GroupsFields {
-  /** `shown` has the groups with the most lag. */
+  /** `shown` has the stalled, slow and rebalancing groups, and then those with the most lag. */
   readonly groups: Shortened<GroupStatus>
 }
 
@@ -50,15 +53,18 @@ export const section: SectionView<GroupsFields> = {
   title: "Consumer groups",
   position: 30,
   isWide: true,
-  view: ({ groups }) =>
-    groups.total === 0
-      ? [onPage(note(undefined, "Consumer groups appear here with their lag after they join or commit offsets."))]
-      : [
-          onPage(table(worstFirst(groups, nameOf), { nameOf, columns: COLUMNS, details: detailsOf })),
-          inTerminal(
-            table({ ...groups, shown: groups.shown.slice(0, TERMINAL_ROWS) }, { nameOf, columns: [...COLUMNS, WORST] })
-          )
-        ]
+  view: (status) => {
+    if (status.groups.total === 0)
+      return [onPage(note(undefined, "Consumer groups appear here with their lag after they join or commit offsets."))]
+    const groups = worstFirst(status.groups, nameOf)
+    return [
+      onPage(table(groups, { nameOf, keywordsOf, columns: COLUMNS, details: (group) => detailsOf(group, status) })),
+      inTerminal(
+        table({ ...groups, shown: groups.shown.slice(0, TERMINAL_ROWS) }, { nameOf, columns: [...COLUMNS, WORST] })
+      )
+    ]
+  },
+  notices: ({ groups }) => stalledNotices("consumer group", groups)
 }
 
 const timeLagCell = ({ lag, lagMs = null, isLagMsLowerBound }: GroupStatus): Content => {
@@ -70,7 +76,7 @@ const timeLagCell = ({ lag, lagMs = null, isLagMsLowerBound }: GroupStatus): Con
 
 const COLUMNS: ReadonlyArray<Column<GroupStatus>> = [
   { head: "group", kind: "name", cell: nameOf },
-  { head: "condition", cell: ({ condition }) => conditionCell(condition) },
+  { head: "condition", cell: conditionCell },
   { head: "members", kind: "number", isOptional: true, cell: ({ members }) => members?.toString() ?? UNKNOWN },
   { head: "lag", kind: "number", cell: (group) => lagCell(group) },
   {
@@ -91,14 +97,14 @@ const worstText = ({ condition, partitions }: GroupStatus): string | undefined =
 
 const WORST: Column<GroupStatus> = { head: "worst partition", cell: (group) => worstText(group) ?? NONE }
 
-const detailsOf = (group: GroupStatus): ReadonlyArray<Block> => {
+const detailsOf = (group: GroupStatus, status: Overview): ReadonlyArray<Block> => {
   const { lag, partitions } = group
   const notes = [
     facts(undefined, [
       ["state", group.state ?? UNKNOWN],
       ["worst partition", WORST.cell(group)]
     ]),
-    ...conditionNotes(group)
+    ...conditionNotes(group, status)
   ]
   if (lag === null) return notes
   if (partitions === undefined) return [note(undefined, "The agent that responded does not report lag by partition.")]
@@ -114,7 +120,7 @@ const PARTITION_COLUMNS: ReadonlyArray<Column<PartitionLag>> = [
   { head: "committed", kind: "number", isOptional: true, cell: ({ committedOffset }) => offsetText(committedOffset) },
   { head: "end offset", kind: "number", isOptional: true, cell: ({ endOffset }) => exactText(endOffset) },
   { head: "lag", kind: "number", cell: (row) => lagCell(row, exactText) },
-  { head: "pace", isOptional: true, cell: ({ pace }) => (pace ? conditionCell(pace) : NONE) }
+  { head: "pace", isOptional: true, cell: (row) => (row.pace ? conditionCell(row) : NONE) }
 ]
 
 const OWNER: Column<PartitionLag> = {

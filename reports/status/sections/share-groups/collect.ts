@@ -1,5 +1,5 @@
 /**
- * Lists the share groups that lag most, from the log state. The lists have the same limits as those of consumer groups.
+ * Lists the share groups that are most behind, from the log state. The lists have the same limits as those of consumer groups.
  * Members share their partitions, so clients are listed for the group and not for a partition.
  */
 import { shareGroupConfigOf } from "#core/config/share-config.ts"
@@ -16,7 +16,7 @@ import { statusLimits } from "../../limits.ts"
 import { SLICE } from "../../overview/log-facts.ts"
 import { type Collector, defineSection, Largest, type StatusSource } from "../../collector.ts"
 import { type GroupMarks, GroupWatch } from "../../group-watch.ts"
-import { lagFieldsOf } from "../../lag.ts"
+import { lagFieldsOf, rankOf } from "../../lag.ts"
 import { clientOf } from "../groups/collect.ts"
 import { section as view, type ShareGroupsFields, type ShareGroupStatus, type SharePartitionStatus } from "./view.ts"
 
@@ -29,7 +29,7 @@ export const makeCollector = (watch: GroupWatch["Service"]): Collector<ShareGrou
       all.push(describeGroup(log, group, ofShareGroup(group), watch.marks()))
       yield* yieldAfter(1 + all.at(-1)!.partitions.total)
     }
-    all.sort((left, right) => (right.lag ?? -1) - (left.lag ?? -1) || byName(left, right))
+    all.sort((left, right) => rankOf(right) - rankOf(left) || byName(left, right))
     return { shareGroups: { total: all.length, shown: limitPartitions(all.slice(0, statusLimits.statusListedMax)) } }
   }),
   withoutClientIds: ({ shareGroups }) => ({

@@ -8,16 +8,19 @@ import {
   conditionCell,
   conditionNotes,
   type GroupClient,
+  keywordsOf,
   lagCell,
   type LagFields,
   offsetText,
   type PartitionLagFields,
+  stalledNotices,
   worstFirst
 } from "../../lag.ts"
+import { type Overview } from "../../overview/overview.ts"
 import { type Block, inTerminal, nameOf, note, onPage, type SectionView, table } from "../../view.ts"
 
 export interface ShareGroupsFields {
-  /** `shown` has the groups with the most lag. */
+  /** `shown` has the stalled and slow groups, and then those with the most lag. */
   readonly shareGroups: Shortened<ShareGroupStatus>
 }
 
@@ -45,18 +48,20 @@ const TERMINAL_ROWS = 5
 export const section: SectionView<ShareGroupsFields> = {
   title: "Share groups",
   position: 35,
-  view: ({ shareGroups: groups }) =>
-    groups === undefined || groups.total === 0
-      ? []
-      : [
-          onPage(table(worstFirst(groups, nameOf), { nameOf, columns: COLUMNS, details: detailsOf })),
-          inTerminal(table({ ...groups, shown: groups.shown.slice(0, TERMINAL_ROWS) }, { nameOf, columns: COLUMNS }))
-        ]
+  view: (status) => {
+    if (status.shareGroups.total === 0) return []
+    const groups = worstFirst(status.shareGroups, nameOf)
+    return [
+      onPage(table(groups, { nameOf, keywordsOf, columns: COLUMNS, details: (group) => detailsOf(group, status) })),
+      inTerminal(table({ ...groups, shown: groups.shown.slice(0, TERMINAL_ROWS) }, { nameOf, columns: COLUMNS }))
+    ]
+  },
+  notices: ({ shareGroups }) => stalledNotices("share group", shareGroups)
 }
 
 const COLUMNS: ReadonlyArray<Column<ShareGroupStatus>> = [
   { head: "share group", kind: "name", cell: nameOf },
-  { head: "condition", cell: ({ condition }) => conditionCell(condition) },
+  { head: "condition", cell: conditionCell },
   { head: "members", kind: "number", isOptional: true, cell: ({ members }) => String(members) },
   {
     head: "lag",
@@ -72,9 +77,9 @@ const COLUMNS: ReadonlyArray<Column<ShareGroupStatus>> = [
   }
 ]
 
-const detailsOf = (group: ShareGroupStatus): ReadonlyArray<Block> => [
+const detailsOf = (group: ShareGroupStatus, status: Overview): ReadonlyArray<Block> => [
   note("clients", ...(group.clients?.length ? [firstItemsText(group.clients.map(clientText), group.members)] : [])),
-  ...conditionNotes(group),
+  ...conditionNotes(group, status),
   table(worstFirst(group.partitions, placeOf), { nameOf: placeOf, columns: PARTITION_COLUMNS })
 ]
 
@@ -86,5 +91,5 @@ const PARTITION_COLUMNS: ReadonlyArray<Column<SharePartitionStatus>> = [
   { head: "start offset", kind: "number", isOptional: true, cell: ({ startOffset }) => offsetText(startOffset) },
   { head: "lag", kind: "number", cell: (row) => lagCell(row, exactText) },
   { head: "locked", kind: "number", isOptional: true, cell: ({ locked }) => exactText(locked) },
-  { head: "pace", cell: ({ pace }) => (pace ? conditionCell(pace) : NONE) }
+  { head: "pace", cell: (row) => (row.pace ? conditionCell(row) : NONE) }
 ]

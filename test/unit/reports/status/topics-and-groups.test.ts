@@ -7,6 +7,9 @@ import { truncate } from "#core/model/text/user-text.ts"
 import { lagSeriesOf } from "#core/groups/coordinator/lag-series.ts"
 import { laggingSeriesOf, observeGroups } from "#reports/status/group-watch.ts"
 import { section as groupsView } from "#reports/status/sections/groups/view.ts"
+import { noticesOf } from "#reports/status/cluster-status.ts"
+import { pageOf } from "#reports/status/page/paging.ts"
+import { renderProblems } from "#reports/status/page/panels.ts"
 import { statusLimits } from "#reports/status/limits.ts"
 import { makeCollector } from "#reports/status/sections/groups/collect.ts"
 import { makeCollector as makeSharesCollector } from "#reports/status/sections/share-groups/collect.ts"
@@ -73,6 +76,13 @@ const statusWith = (commits, { answers = {}, load, ...given } = {}) =>
 const manyGroups = (count: number, commitsOf: (group: number) => ReadonlyArray<Commit>) =>
   Object.fromEntries(Array.from({ length: count }, (_, group) => [`group-${group}`, commitsOf(group)]))
 
+const marksAfterWindow = (state) =>
+  Effect.gen(function* () {
+    const first = yield* observeGroups(state, new Map())
+    yield* TestClock.adjust(15_000)
+    return yield* observeGroups(state, first)
+  }).pipe(Effect.provide(TestClock.layer()), Effect.runPromise)
+
 describe("the groups in the status", () => {
   it("have their partitions by descending lag, without those of deleted topics", () => {
     const behind = [
@@ -95,7 +105,7 @@ describe("the groups in the status", () => {
     for (const log of topics[0].partitions) log.logStartOffset = END - 100
     const status = statusWith({ late: [["orders", 0, END - 900]] }, { topics, records: classicRecords(["orders"]) })
     const lag = { lag: 200, missedRecords: 800, uncommittedRecords: 100 }
-    assert.include(status.groups.shown[0], { ...lag, lagMs: 100_000, isLagMsLowerBound: false })
+    assert.include(status.groups.shown[0], { ...lag, lagMs: 100_000, isLagMsLowerBound: true })
     assert.deepEqual(status.groups.shown[0].partitions.shown, [
       { topic: "orders", partition: 0, committedOffset: END - 900, endOffset: END, lag: 100, missedRecords: 800 },
       { topic: "orders", partition: 1, committedOffset: -1, endOffset: END, lag: 100, uncommittedRecords: 100 }
@@ -178,11 +188,7 @@ describe("a group whose client hangs in one of 300 topics", async () => {
     { audit: idle, shipping: [...commits, ["old", 0, END - 900]] },
     { topics: [...topics, topicOf("old", 1)], records }
   )
-  const marks = await Effect.gen(function* () {
-    const first = yield* observeGroups(state, new Map())
-    yield* TestClock.adjust(15_000)
-    return yield* observeGroups(state, first)
-  }).pipe(Effect.provide(TestClock.layer()), Effect.runPromise)
+  const marks = await marksAfterWindow(state)
   const collector = makeCollector({}, { marks: () => marks })
   const groups = ["audit", "shipping"].map((name) => ({ name, state: "Stable", members: 2 }))
   const status = statusOf({ [EAST]: reporting(acting({ groups })) }, { state, databaseMs: END * 1_000, collector })
@@ -210,6 +216,65 @@ describe("a group whose client hangs in one of 300 topics", async () => {
 
   it("has one stalled partition in the metrics", () => {
     assert.deepEqual(laggingSeriesOf(marks), [{ value: 1, attributes: { group: "shipping", condition: "stalled" } }])
+  })
+})
+
+describe("stalled groups among new consumers and many stopped groups with more lag", async () => {
+  const active = {
+    new: [],
+    partly: [["orders", 0, END]],
+    "it's stuck": [
+      ["orders", 0, END - 15],
+      ["orders", 1, END]
+    ],
+    "-stuck": [
+      ["orders", 0, END - 14],
+      ["orders", 1, END]
+    ]
+  }
+  const stopped = manyGroups(statusListedMax, () => [["old", 0, END - 700]])
+  const state = stateWith({ ...stopped, ...active }, { topics: [topicOf("orders", 2), topicOf("old", 1)] })
+  for (const group of state.groups()) if (group.groupId in active) group.records = assignedRecords({ orders: [0, 1] })
+  const marks = await marksAfterWindow(state)
+  const groups = state.groups().map(({ groupId: name }) => ({ name, state: name in active ? "Stable" : "Empty" }))
+  const collector = makeCollector({}, { marks: () => marks })
+  const status = statusOf({ [EAST]: reporting(acting({ groups })) }, { state, databaseMs: END * 1_000, collector })
+  const { rows } = groupsView.view(status)[0]
+  const found = (search: string) => pageOf(rows, { search, index: 0 }).rows.map(({ name }) => name)
+  const detailsOf = (name: string) => JSON.stringify(rows.shown.find((row) => row.name === name).details())
+
+  it("come first in the JSON, on the page and in the terminal, and are the only ones in the metric", () => {
+    const stalled = ["it's stuck", "-stuck"]
+    for (const { shown } of [status.groups, rows]) assert.deepEqual([shown[0].name, shown[1].name], stalled)
+    assert.match(statusText(status), /^group .*\nit's stuck +stalled .*\n-stuck +stalled /m)
+    assert.sameMembers(
+      laggingSeriesOf(marks).map(({ attributes }) => attributes.group),
+      stalled
+    )
+  })
+
+  it("are named beside the problems, but leave the cluster healthy", () => {
+    const text = "2 consumer groups are stalled: -stuck, it's stuck"
+    assert.include(statusText(status), `${text}\nthe cluster itself has no problems\n`)
+    const [item, ...others] = renderProblems(status, noticesOf(status))
+    assert.deepEqual([item.children[0].children, others, status.state], [[text], [], "healthy"])
+  })
+
+  it("are found by condition, topic and client", () => {
+    assert.deepEqual(found("Stalled"), ["it's stuck", "-stuck"])
+    for (const search of ["orders", "client-0"]) assert.sameMembers(found(search), Object.keys(active))
+  })
+
+  it("have a command with their own name", () => {
+    assert.include(detailsOf("-stuck"), "meridian group describe --bootstrap-server 10.0.0.1:9092 -- -stuck")
+    assert.include(detailsOf("it's stuck"), String.raw`describe 'it'\\''s stuck' --bootstrap-server 10.0.0.1:9092`)
+  })
+
+  it("do not include a consumer that has no offset in a partition, which is not behind by any time", () => {
+    for (const name of ["new", "partly"]) {
+      assert.match(statusText(status), new RegExp(`^${name} +no offset yet .* up to \\d+k +unknown +-$`, "m"))
+      assert.notMatch(detailsOf(name), /stalled|meridian group/)
+    }
   })
 })
 
