@@ -6,6 +6,7 @@
  * their ports until then. Everything must close with the scope, because the same process
  * may restart the agent.
  */
+import { resolve } from "node:path"
 import { Effect, Layer, type Scope } from "effect"
 import * as EntropyLayer from "#backends/entropy.ts"
 import { traced } from "#backends/metadata/traced.ts"
@@ -59,8 +60,10 @@ import {
   httpAddressOf,
   httpHostNames,
   httpHostOf,
+  httpListenHost,
   peerListenHost
 } from "./ports.ts"
+import { showsClientsWithoutToken } from "#regions/topology/exposure.ts"
 import { observeCost } from "#reports/cost/metrics.ts"
 import { QuorumStatus } from "#replication/quorum/quorum.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
@@ -206,6 +209,8 @@ const processFactsOf = (
   version: options.version,
   httpAddress: httpAddressOf(options),
   needsHttps: needsHttps(options.topology, httpHostOf(options)),
+  showsClientsWithoutToken: showsClientsWithoutToken(options.topology, httpListenHost(options)),
+  topologyFile: options.config && resolve(options.config),
   uptimeMs: () => process.uptime() * 1_000,
   database,
   warnings: ({ security }) => ({

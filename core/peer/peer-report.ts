@@ -10,6 +10,8 @@ import { type PeerDenials } from "./api/10010-peer-denials.ts"
 interface NoResponse {
   readonly kind: "silent"
   readonly why: string
+  /** The process no longer listens at its address. Any other silent agent may only be busy. */
+  readonly hasExited?: true
 }
 
 /** The report is empty while the agent is starting. */
@@ -40,7 +42,11 @@ export const requestWithin = <A extends Api>(
     .pipe(
       Effect.match({
         onSuccess: (response) => ({ kind: "response", response }) as const,
-        onFailure: ({ reason }): NoResponse => ({ kind: "silent", why: WHYS[reason] })
+        onFailure: ({ reason }): NoResponse => ({
+          kind: "silent",
+          why: WHYS[reason],
+          ...((reason === "Refused" || reason === "Foreign") && { hasExited: true })
+        })
       }),
       Effect.timeoutOrElse({
         duration: waitMs,

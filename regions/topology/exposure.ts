@@ -69,6 +69,16 @@ export const tokenExposure = (topology: Exposed, host: string): string | undefin
     : undefined
 
 /**
+ * Whether an HTTP port without a token may show the ids and hosts of clients. Only this machine reaches it, and can get
+ * the same status from the Kafka port without credentials. With `allow.anonymous.http`, the port accepts any host name,
+ * so a foreign web page could read it.
+ */
+export const showsClientsWithoutToken = (topology: Exposed, host: string): boolean => {
+  const { allowsAnonymousHttp, aclMode } = topology.settings
+  return isLoopback(host) && !allowsAnonymousHttp && aclMode !== "enforce" && anonymousListener(topology) !== undefined
+}
+
+/**
  * Returns all reasons at once. Without ACLs, the statement that admits anonymous clients also opens the HTTP port, so
  * one reason is enough.
  */

@@ -79,6 +79,10 @@ export const inlineWritersOf = <Row extends ClientGroup>(
 
 export const needsAttention = (group: ClientGroup): boolean => findingsText(group) !== ""
 
+/** core/telemetry/recent-counts.ts has the window. */
+export const RATES_NOTE =
+  "The rates of clients are means of the last 30 to 60 s, and include connections that have closed since."
+
 export const UNKNOWN_ZONE_ADVICE =
   "zone=NAME in the client id is not a zone of the region, so the client uses agents of all zones: write a zone of the topology"
 

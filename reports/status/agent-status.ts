@@ -13,7 +13,7 @@ import { IndexPages } from "#core/fetch/index-pages.ts"
 import { type ClusterStatus, SECTIONS } from "./cluster-status.ts"
 import { GroupWatch } from "./group-watch.ts"
 import { type Collector } from "./collector.ts"
-import { type Notes } from "./overview/remedies.ts"
+import { type Notes, withTopologyFile } from "./overview/remedies.ts"
 import { withAllPartitions } from "./sections/topics/collect.ts"
 import { makeStatusBoard } from "./status-board.ts"
 import { StatusCommand } from "./status-request.ts"
@@ -85,12 +85,18 @@ export const layer = (parts: StatusParts & { readonly bucketSets: BucketSets; re
       const report = yield* makeOwnReport({ ...parts, collectors, notReady, notes, databaseSilentMs })
       yield* watchRoles(file.topology.regions)
       const { topology } = file
-      const whole = yield* makeStatusBoard({ topology, ownReport: report, collectors })
+      const whole = Effect.map(
+        yield* makeStatusBoard({ topology, ownReport: report, collectors }),
+        (status): ClusterStatus => ({
+          ...status,
+          problems: status.problems.map((problem) => withTopologyFile(problem, process.topologyFile))
+        })
+      )
       // Where ACLs are enforced, a caller may lack the permission DescribeConfigs. Only the HTTP token grants everything.
       const cluster =
         topology.settings.aclMode === "enforce" ? Effect.map(whole, redacted(collectors, "withoutConfigs")) : whole
       const overHttp =
-        topology.security.httpToken === undefined
+        topology.security.httpToken === undefined && process.showsClientsWithoutToken !== true
           ? Effect.map(cluster, redacted(collectors, "withoutClientIds"))
           : whole
       const clusterOverHttp = (topic?: string) =>

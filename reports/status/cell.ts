@@ -7,7 +7,7 @@ export type Tone = "good" | "planned" | "unknown" | "warning" | "bad"
 
 export interface Cell {
   readonly text: string
-  readonly tone?: Tone | "quiet" | "written" | "read" | "command" | undefined
+  readonly tone?: Tone | "quiet" | "written" | "read" | "command" | "advice" | undefined
   /** A second, less important value. */
   readonly detail?: string
   /** An explanation, which the page shows as a tooltip. */
@@ -26,6 +26,9 @@ export interface Column<Item> {
 }
 
 export const cellOf = (content: Content): Cell => (typeof content === "string" ? { text: content } : content)
+
+/** The page shows the backticks of advice as code, and links its pages of the manual. It must contain no text of a user. */
+export const adviceCell = (text: string): Cell => ({ text, tone: "advice" })
 
 export const NONE: Cell = { text: "-", tone: "quiet" }
 export const UNKNOWN: Cell = { text: "unknown", tone: "unknown" }

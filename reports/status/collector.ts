@@ -29,7 +29,7 @@ export interface Collector<Fields> {
   readonly report?: () => object
   /** Removes the values of configs, for callers that may lack the permission DescribeConfigs. */
   withoutConfigs?(fields: Fields): Fields
-  /** Removes what identifies clients, for the callers of an HTTP port without a token. */
+  /** Removes what identifies clients, for the callers of an HTTP port that may not see it without a token. */
   withoutClientIds?(fields: Fields): Fields
 }
 

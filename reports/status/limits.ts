@@ -7,10 +7,12 @@ export const statusLimits = {
   statusCacheMs: 1_000,
   statusCacheMsPerAgent: 25,
   /**
-   * A sequencer that has not responded for this long has been replaced or soon will be, because a takeover needs at
-   * most two seconds.
+   * A sequencer whose process has exited is shown as the sequencer for this long, because a takeover needs at most two
+   * seconds.
    */
   statusSequencerSilentMs: 3_000,
+  /** A member that does not respond counts as down after this long. Until then, it or the agent that queries it may only be busy. */
+  statusSilentDownMs: 15_000,
   /** How often an agent checks whether a role is missing. */
   rolesCheckMs: 5_000,
   /** Rates are computed from samples: the interval between samples, and the number of samples used. */

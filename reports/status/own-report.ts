@@ -56,6 +56,10 @@ export interface ProcessFacts {
   readonly httpAddress?: string | undefined
   /** Whether the page at that address needs TLS. */
   readonly needsHttps?: boolean | undefined
+  /** Whether the HTTP port shows client ids without a token (regions/topology/exposure.ts). */
+  readonly showsClientsWithoutToken?: boolean
+  /** The absolute path of the topology file. It is undefined if the topology comes from the environment. */
+  readonly topologyFile?: string | undefined
 }
 
 export interface StatusParts {

@@ -3,7 +3,8 @@
  *
  * The result is cached, so many open status pages cost no more than one. It is cached for longer in a large cluster, so
  * that an open page takes the same part of the agent's thread. An agent that does not respond within
- * `regionLimits.reportWaitMs` is shown as `silent`. Reports are requested only when a caller wants the status.
+ * `regionLimits.reportWaitMs` is shown as `silent`. Reports are requested only when a caller wants the status,
+ * and from a silent member until it responds, so that the length of its silence is known.
  */
 import { Clock, Effect, Fiber, FiberSet, type Scope } from "effect"
 import { CommitLog } from "#core/log/commit-log.ts"
@@ -23,6 +24,7 @@ import {
   type AgentResponse,
   assembleOverview,
   byName,
+  isSilenceBrief,
   reportsOf,
   type StatusFacts
 } from "./overview/assemble.ts"
@@ -71,7 +73,12 @@ export const makeStatusBoard = Effect.fnUntraced(function* (
     silentSinceMs: new Map(),
     dead: new Set()
   }
-  const watch = Effect.map(monotonicMs, (nowMs) => board.gone.observe(board.directory.allMembers(), nowMs))
+  const watch = Effect.flatMap(monotonicMs, (nowMs) => {
+    const members = board.directory.allMembers()
+    board.gone.observe(members, nowMs)
+    const silent = members.filter(({ session }) => board.silentSinceMs.has(session))
+    return Effect.forEach(silent, (agent) => queryAgent(board, agent), { ...AT_ONCE, discard: true })
+  })
   yield* startBackgroundTask({ work: watch, pauseMs: statusLimits.statusSampleMs })
   const { statusCacheMs, statusCacheMsPerAgent } = statusLimits
   return yield* shared(collectStatus(board), () =>
@@ -167,8 +174,8 @@ export const assembleStatus = Effect.fnUntraced(function* (
 const AT_ONCE = { concurrency: "unbounded" } as const
 
 /**
- * Requests reports from the agents that have left the cluster. An agent that has failed to respond once is not queried
- * again, so that this agent does not keep connecting to a process that has exited.
+ * Requests reports from the agents that have left the cluster. An agent that is down is not queried again, so that this
+ * agent does not keep connecting to a process that has exited. A drained agent that responds late is queried again.
  */
 const queryGoneAgents = Effect.fnUntraced(function* (board: Board) {
   const { gone, dead } = board
@@ -179,7 +186,7 @@ const queryGoneAgents = Effect.fnUntraced(function* (board: Board) {
     Effect.fnUntraced(function* ({ agent, goneAtMs }) {
       const response = dead.has(agent.session) ? undefined : yield* queryAgent(board, agent)
       if (response?.kind === "report") return factsOf(agent)(response)
-      dead.add(agent.session)
+      if (response?.kind !== "silent" || !isSilenceBrief(response)) dead.add(agent.session)
       // Prefer the time at which the agent stopped responding, because its membership expired a little later.
       const sinceMs = board.silentSinceMs.get(agent.session) ?? goneAtMs
       const forMs = (yield* monotonicMs) - Math.min(sinceMs, goneAtMs)
@@ -212,7 +219,7 @@ const queryAgent = Effect.fnUntraced(function* (
   if (response.kind === "silent") {
     const nowMs = yield* monotonicMs
     const sinceMs = silentSinceMs.getOrInsert(agent.session, nowMs)
-    return { kind: "silent", why: response.why, forMs: nowMs - sinceMs }
+    return { ...response, forMs: nowMs - sinceMs }
   }
   silentSinceMs.delete(agent.session)
   if (response.report.length === 0) return { kind: "starting" }

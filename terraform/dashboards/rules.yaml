@@ -22,7 +22,7 @@ groups:
           description: >-
             Other regions serve this region's clients if they have guest listeners. Run `meridian status` against another region
             to see the effect of one more failure, and check an agent's /ready endpoint for the cause. If the region stays down,
-            run `meridian region evacuate`.
+            run `meridian region evacuate REGION`.
 
       - alert: MeridianRegionNotServing
         expr: |
@@ -52,7 +52,7 @@ groups:
           summary: "Agent {{ $labels.agent }} in {{ $labels.region }} has not finished starting"
           description: >-
             The agent is most likely waiting for the database. Check its /ready endpoint and its log, and run `meridian metadata
-            check`.
+            check --config FILE`.
 
       - alert: MeridianRegionDrained
         expr: max by (job, region) (meridian_region_drained) == 1
@@ -62,7 +62,7 @@ groups:
           summary: "{{ $labels.region }} has been drained for 12 hours"
           description: >-
             The region's clients use other regions, which adds latency and transfer costs. When the maintenance is done, run
-            `meridian region restore`.
+            `meridian region restore {{ $labels.region }}`.
 
       - alert: MeridianAgentOverloaded
         expr: meridian_event_loop_delay_seconds{statistic="p99"} > 0.25
@@ -136,14 +136,14 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "{{ $value | humanizePercentage }} of the database calls from {{ $labels.region }} are failing"
-          description: Nothing can be written without the database. Run `meridian metadata check` in that region.
+          description: Nothing can be written without the database. Run `meridian metadata check --config FILE` in that region.
 
       - alert: MeridianDatabaseNotCommitting
         expr: min by (job) (meridian_metadata_write_overdue_seconds) > 60
         labels: { severity: critical }
         annotations:
           summary: No agent can write to the metadata database
-          description: All writes have stopped. If the database still responds, its synchronous standbys may be down. Run `meridian metadata check`.
+          description: All writes have stopped. If the database still responds, its synchronous standbys may be down. Run `meridian metadata check --config FILE`.
 
       - alert: MeridianDatabaseNoStandby
         expr: max by (job) (meridian_metadata_synchronous_standby) == 0
@@ -151,7 +151,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: No agent can confirm that PostgreSQL has a synchronous standby in another region
-          description: Agents refuse writes without one. `meridian metadata check` names the fix.
+          description: Agents refuse writes without one. `meridian metadata check --config FILE` names the fix.
 
       - alert: MeridianDatabaseNotRegionTolerant
         expr: max by (job) (meridian_metadata_survives_region_failure) == 0
@@ -159,7 +159,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: No agent can confirm that the metadata database survives a region failure
-          description: Agents refuse writes without the survival goal. `meridian metadata check` shows the goal, and `meridian metadata migrate` sets it.
+          description: Agents refuse writes without the survival goal. `meridian metadata check --config FILE` shows the goal, and `meridian metadata migrate --config FILE` sets it.
 
       # Only the sequencer knows the lag without the database.
       - alert: MeridianArchiveBehind
@@ -170,7 +170,7 @@ groups:
           summary: "The archive of the log is {{ $value | humanizeDuration }} behind"
           description: >-
             If the database is lost now, a rebuild loses the changes and committed offsets of that time. `meridian status` shows
-            the cause. Run `meridian buckets check` in the sequencer's region.
+            the cause. Run `meridian buckets check --config FILE` in the sequencer's region.
 
       - alert: MeridianArchiveBaseOverdue
         expr: max by (job) (meridian_archive_base_lag_seconds) > 900
@@ -213,7 +213,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "Producers in {{ $labels.region }} are waiting for the PUT budget"
-          description: Raise put.budget.per.second. `meridian cost` estimates the additional cost.
+          description: Raise put.budget.per.second. `meridian cost --config FILE` estimates the additional cost.
 
   - name: meridian-transactions
     rules:
@@ -235,7 +235,7 @@ groups:
           summary: "Transaction markers or inline records have not reached the buckets for {{ $value | humanizeDuration }}"
           description: >-
             They are safe in the commit log, but transactions cannot end once meridian_unpacked_bytes reaches 32 MiB. Look for
-            the event pack.failed in the sequencer's log, and run `meridian buckets check` in its region.
+            the event pack.failed in the sequencer's log, and run `meridian buckets check --config FILE` in its region.
 
   - name: meridian-groups
     rules:
@@ -245,7 +245,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "Group {{ $labels.group }} has members, but does not advance in {{ $value }} partitions"
-          description: A client hangs, or fails on a record. `meridian group describe` names the client, and shows the record at which it has stopped.
+          description: A client hangs, or fails on a record. `meridian group describe GROUP` names the client, and shows the record at which it has stopped.
 
       - alert: MeridianGroupSlow
         expr: |
@@ -255,7 +255,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "Group {{ $labels.group }} advances, but is {{ $value | humanizeDuration }} behind"
-          description: The consumers need more capacity. `meridian group describe` shows whether one client or all of them are behind.
+          description: The consumers need more capacity. `meridian group describe GROUP` shows whether one client or all of them are behind.
 
   - name: meridian-buckets
     rules:
@@ -266,7 +266,7 @@ groups:
         annotations:
           summary: "Bucket {{ $labels.bucket }} is unavailable for writes"
           description: >-
-            Agents are writing without this bucket, and one more failure may stop writes. `meridian buckets check` reports the
+            Agents are writing without this bucket, and one more failure may stop writes. `meridian buckets check --config FILE` reports the
             cause and the fix. Missing copies are repaired when the bucket is back. `meridian status` lists the pinned topics
             that are unavailable until then.
 
@@ -286,7 +286,7 @@ groups:
           summary: "Records of async topics have existed only in {{ $labels.origin }} for {{ $value | humanizeDuration }}"
           description: >-
             `meridian status` shows whether that region is down, or the other buckets accept no writes. While the region is down,
-            consumers wait at these records. If it is lost for good, run `meridian region abandon`.
+            consumers wait at these records. If it is lost for good, run `meridian region abandon REGION --dry-run`.
 
       - alert: MeridianRepairBehind
         expr: sum by (job, bucket) (meridian_repair_waiting) > 0
@@ -296,7 +296,7 @@ groups:
           summary: "{{ $value | humanize }} segments are missing from bucket {{ $labels.bucket }}"
           description: >-
             These segments have less redundancy than the others. If the number is falling, wait. Otherwise run `meridian buckets
-            check`, and then `meridian scrub`.
+            check --config FILE`, and then `meridian scrub --config FILE`.
 
       - alert: MeridianSegmentWithoutCopy
         expr: sum by (job, bucket) (increase(meridian_repairs_total{outcome=~"damaged|no_copy"}[30m])) > 0
@@ -305,7 +305,7 @@ groups:
         annotations:
           summary: "Repair cannot find a valid copy of a segment for bucket {{ $labels.bucket }}"
           description: >-
-            Restore every bucket that is down, and do not delete anything. Then run `meridian scrub --deep`, which lists the
+            Restore every bucket that is down, and do not delete anything. Then run `meridian scrub --config FILE --deep`, which lists the
             segments. `meridian status` names their topics. The segments of a pinned topic have no copy in another region.
 
       - alert: MeridianCopiesDamaged
@@ -313,7 +313,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "Bucket {{ $labels.bucket }} has damaged copies"
-          description: Agents replace the damaged copies. Find out what else writes to the bucket, and run `meridian scrub --deep`.
+          description: Agents replace the damaged copies. Find out what else writes to the bucket, and run `meridian scrub --config FILE --deep`.
 
       - alert: MeridianTieringBehind
         expr: max by (job, bucket) (meridian_move_lag_seconds) > 3600 or max by (job, bucket) (meridian_move_stuck) > 0
@@ -322,7 +322,7 @@ groups:
         annotations:
           summary: "Segments are not moving to bucket {{ $labels.bucket }}"
           description: >-
-            The segments stay in their original buckets, which cost more. Run `meridian buckets check`. The agents' logs list the
+            The segments stay in their original buckets, which cost more. Run `meridian buckets check --config FILE`. The agents' logs list the
             stuck segments.
 
   - name: meridian-security
@@ -361,7 +361,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "Mirror {{ $labels.mirror }} cannot copy everything"
-          description: Run `meridian mirror status` to list the problems.
+          description: Run `meridian mirror status MIRROR` to list the problems.
 
       # The lag metrics have no series in this state, so MeridianMirrorBehind cannot fire.
       - alert: MeridianMirrorLagUnknown
@@ -370,7 +370,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "The lag of mirror {{ $labels.mirror }} is unknown for {{ $value }} partitions"
-          description: The source is unreachable, or the partitions are stopped. `meridian mirror status` shows the reason and the last contact.
+          description: The source is unreachable, or the partitions are stopped. `meridian mirror status MIRROR` shows the reason and the last contact.
 
       - alert: MeridianMirrorFeedStopped
         expr: sum by (job, mirror, reason) (meridian_mirror_feed_stopped_partitions) > 0
@@ -378,7 +378,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "The reverse feed of mirror {{ $labels.mirror }} has stopped for {{ $value }} partitions"
-          description: Their topics cannot be rolled back, and retention waits for the feed. `meridian mirror status` shows the reason and the fix.
+          description: Their topics cannot be rolled back, and retention waits for the feed. `meridian mirror status MIRROR` shows the reason and the fix.
 
       - alert: MeridianMirrorFeedBehind
         expr: max by (job, mirror) (meridian_mirror_feed_lag_seconds) > 900
@@ -386,7 +386,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "The reverse feed of mirror {{ $labels.mirror }} is more than 15 minutes behind"
-          description: A rollback has to wait for the feed, and so do retention and compaction. See `meridian mirror status`.
+          description: A rollback has to wait for the feed, and so do retention and compaction. See `meridian mirror status MIRROR`.
 
       - alert: MeridianMirrorBehind
         expr: max by (job, mirror) (meridian_mirror_lag_seconds) > 900
@@ -394,11 +394,11 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "Mirror {{ $labels.mirror }} is {{ $value | humanizeDuration }} behind its source"
-          description: This is normal during the initial sync. If the lag grows, add agents and check `meridian mirror status`.
+          description: This is normal during the initial sync. If the lag grows, add agents and check `meridian mirror status MIRROR`.
 
       - alert: MeridianMirrorLosesRecords
         expr: delta((max by (job, mirror) (meridian_mirror_lost_records))[30m:1m]) > 0
         labels: { severity: critical }
         annotations:
           summary: "The source of mirror {{ $labels.mirror }} deletes records before they are copied"
-          description: Raise the retention of the affected topics in the source cluster. `meridian mirror status` lists them.
+          description: Raise the retention of the affected topics in the source cluster. `meridian mirror status MIRROR` lists them.

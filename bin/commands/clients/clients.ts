@@ -12,6 +12,7 @@ import {
   inlineWritersOf,
   libraryText,
   type Names,
+  RATES_NOTE,
   REFUSAL_ADVICE,
   refusalsText,
   UNKNOWN_ZONE_ADVICE
@@ -65,7 +66,7 @@ export const clientsText = (list: ClientList, detail: Detail): string => {
   )
   const omitted = total > shown.length ? [`and ${total - shown.length} more (a filter shows them)`] : []
   return linesText(
-    total === 0 ? ["no clients were found"] : [...table, ...omitted],
+    total === 0 ? ["no clients were found"] : [...table, ...omitted, RATES_NOTE],
     listed("refused requests", refusalLines(shown)),
     listed("limited by their own settings", shown.flatMap(limitLines)),
     listed(

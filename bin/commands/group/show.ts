@@ -1,5 +1,4 @@
 /** `meridian group list` and `describe`. */
-import { Effect } from "effect"
 import { matchesGlob } from "#core/model/text/glob.ts"
 import { exactText } from "#reports/status/cell.ts"
 import { clientText, conditionCell, lagCell, type LagFields, lagNotes, offsetText } from "#reports/status/lag.ts"

@@ -9,6 +9,7 @@ import { Effect } from "effect"
 import { preferring } from "#core/model/agent-profile.ts"
 import { monotonicMs } from "#core/runtime/monotonic.ts"
 import { isServing } from "#reports/status/overview/overview.ts"
+import { pinnedWarning } from "#reports/status/overview/words.ts"
 import { type ClusterStatus } from "#reports/status/cluster-status.ts"
 import { type WriteWait } from "#regions/write-wait.ts"
 import { type RegionAction, type RegionResponse, RegionCommand } from "#replication/buckets/region-requests.ts"
@@ -28,7 +29,7 @@ export const run = clusterCommand(RegionCommand, function* (send, { action, regi
   const response = yield* send(action, { region })
   const hasClients = response.isBucketsOnly !== true
   yield* print(`${(hasClients ? doneText : bucketsDoneText)(action, region)}\n`)
-  if (response.pinnedTopics !== undefined) yield* print(`${pinnedText(region, response.pinnedTopics)}\n`)
+  if (response.pinnedTopics !== undefined) yield* print(`${pinnedWarning(region, response.pinnedTopics)}\n`)
   if (response.writes !== undefined) yield* print(`${writesText(response.writes)}\n`)
   // The connections of a region with pinned topics never fall to zero.
   if (hasClients && response.pinnedTopics === undefined) yield* follow(flags, action, region)
@@ -44,10 +45,6 @@ const doneText = (action: RegionAction, region: string): string => {
     ? `${clients}, and its bucket continues to accept writes`
     : `${clients}. New records are written only to those regions, and missing segments are copied to them`
 }
-
-const pinnedText = (region: string, topics: string): string =>
-  `the agents of ${region} keep serving the topics that are pinned to it: ${topics}. ` +
-  "The clients of those topics stay connected, and cannot use them while the agents are stopped"
 
 const bucketsDoneText = (action: RegionAction, region: string): string =>
   action === "restore"

@@ -78,7 +78,8 @@ const notesOf = (scrubbed: Scrubbed): ReadonlyArray<string> => {
     const why = skipReasonOf(scrubbed.buckets, each)
     if (why !== undefined) out.set(each.bucket, why)
   }
-  for (const [bucket, why] of out) notes.push(`bucket ${bucket} was skipped: ${why} (see: meridian buckets check)`)
+  for (const [bucket, why] of out)
+    notes.push(`bucket ${bucket} was skipped: ${why} (see: meridian buckets check --config FILE)`)
   for (const { bucket, failure } of report.foreign) {
     if (failure !== undefined) notes.push(`bucket ${bucket} was not searched for foreign objects: ${failure}`)
   }

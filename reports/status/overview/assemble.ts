@@ -61,13 +61,16 @@ export interface AgentFacts {
 export type AgentResponse =
   | { readonly kind: "report"; readonly report: AgentReport }
   | { readonly kind: "starting" | "unknown" }
-  | { readonly kind: "silent"; readonly why: string; readonly forMs: number }
+  | { readonly kind: "silent"; readonly why: string; readonly forMs: number; readonly hasExited?: true }
   | {
       readonly kind: "gone"
       readonly forMs: number
       /** The agent stopped responding while it was a member, which a graceful shutdown does not cause. */
       readonly hasFailed?: boolean
     }
+
+export const isSilenceBrief = ({ hasExited, forMs }: Extract<AgentResponse, { kind: "silent" }>): boolean =>
+  hasExited !== true && forMs < statusLimits.statusSilentDownMs
 
 export interface StatusFacts {
   /** The time on the machine that assembles the status. */
@@ -113,6 +116,7 @@ export const assembleOverview = (given: StatusFacts): Assembled => {
   const problems = problemsOf({
     roles,
     now,
+    topics: facts.log.topics,
     ofTopics: ofTopics.map(({ problem }) => problem),
     regions,
     buckets,
@@ -190,7 +194,7 @@ const sequencerOf = (
   // it has been silent only briefly, because a busy agent may respond late.
   const isTrusted =
     response?.kind === "unknown" ||
-    (response?.kind === "silent" && response.forMs < statusLimits.statusSequencerSilentMs)
+    (response?.kind === "silent" && (isSilenceBrief(response) || response.forMs < statusLimits.statusSequencerSilentMs))
   const known = acting ?? (isTrusted ? holder : undefined)
   const knownForMs = ofEpoch.flatMap(({ report }) => report.sequencer.epochForMs ?? [])
   return {
@@ -319,8 +323,9 @@ const agentOf = (
   }
 }
 
-const conditionOf = (response: AgentResponse): Pick<AgentStatus, "state" | "why"> => {
-  if (response.kind === "silent") return { state: "silent", why: response.why }
+const conditionOf = (response: AgentResponse): Pick<AgentStatus, "state" | "why" | "isSilenceBrief"> => {
+  if (response.kind === "silent")
+    return { state: "silent", why: response.why, ...(isSilenceBrief(response) && { isSilenceBrief: true }) }
   if (response.kind === "gone" && response.hasFailed === true) {
     return { state: "gone", why: "it stopped responding, and its membership expired" }
   }

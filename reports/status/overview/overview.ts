@@ -224,6 +224,8 @@ export interface AgentStatus {
    */
   readonly state: "ready" | "not-ready" | "fenced" | "starting" | "silent" | "gone" | "unknown"
   readonly why: string | null
+  /** The agent is `silent`, but not for long enough to count as down, and its port is not closed. */
+  readonly isSilenceBrief?: true
   /** The time at which the agent became `silent` or `gone`. */
   readonly since: string | null
   readonly roles: ReadonlyArray<Role>
@@ -233,8 +235,9 @@ export interface AgentStatus {
   readonly connections: number | null
 }
 
-/** Whether clients can use the agent, or soon will be able to. */
-export const isLive = ({ state }: Pick<AgentStatus, "state">): boolean => state !== "silent" && state !== "gone"
+/** Whether the agent is not known to be down. */
+export const isLive = ({ state, isSilenceBrief }: Pick<AgentStatus, "state" | "isSilenceBrief">): boolean =>
+  state !== "gone" && (state !== "silent" || isSilenceBrief === true)
 
 export const allAgents = (status: Pick<Overview, "regions" | "agentGroups">): ReadonlyArray<AgentStatus> =>
   [...status.regions, ...status.agentGroups].flatMap(({ agents }) => agents)

@@ -2,15 +2,18 @@
  * Lists the problems of a cluster, most severe first [pure]. The agents of a failed region are not listed individually.
  */
 import { type Reporter } from "#regions/agent-report.ts"
+import { topicsText } from "#regions/pinned-topics.ts"
+import { type TopicFacts } from "./log-facts.ts"
 import { type Overview, type RegionStatus, type StatusProblem, isLive } from "./overview.ts"
 import { type Prospect } from "./region-loss.ts"
 import { CHECK_BUCKETS, CHECK_DATABASE, NOTE_REMEDIES, remedy, RESTORE_OBJECTS } from "./remedies.ts"
 import { settingProblems, topologyProblems } from "./topology-problems.ts"
-import { downSince, isEvacuated, problem } from "./words.ts"
+import { downSince, isEvacuated, pinnedWarning, problem } from "./words.ts"
 
 interface Known extends Pick<Overview, "regions" | "agentGroups" | "roles" | "buckets" | "database"> {
   readonly now: Prospect
   readonly reports: ReadonlyArray<Reporter>
+  readonly topics: ReadonlyArray<TopicFacts>
   readonly ofTopics: ReadonlyArray<StatusProblem>
 }
 
@@ -101,7 +104,7 @@ const survivalProblems = ({ database: { isAnswering, survival } }: Known): Reado
     ? [problem("database", "", SURVIVAL_TEXTS[survival.goal], FIX_SURVIVAL, { why: survival.why })]
     : []
 
-const drainedRegion = ({ buckets }: Known, { name, isBucketsOnly }: RegionStatus): StatusProblem => {
+const drainedRegion = ({ buckets, topics }: Known, { name, isBucketsOnly }: RegionStatus): StatusProblem => {
   const states = buckets.filter(({ region }) => region === name).map(({ membership }) => membership)
   if (states.includes("leaving")) {
     const who = isBucketsOnly === true ? "the other regions" : "its clients are redirected to other regions, which"
@@ -115,7 +118,9 @@ const drainedRegion = ({ buckets }: Known, { name, isBucketsOnly }: RegionStatus
   if (states.includes("left"))
     return problem("region", name, "is evacuated: it can be switched off and removed from the topology", remove)
   const restore = remedy("drain", `After the maintenance, run \`meridian region restore ${name}\`.`)
-  return problem("region", name, "is drained: its clients are redirected to other regions", restore)
+  const pinned = topics.flatMap((topic) => (topic.placement === `local:${name}` ? topic.name : []))
+  const why = pinned.length === 0 ? null : pinnedWarning(name, topicsText(pinned))
+  return problem("region", name, "is drained: its clients are redirected to other regions", restore, { why })
 }
 
 const lostRegion = (region: RegionStatus): StatusProblem => {
@@ -179,7 +184,10 @@ const agentGroupProblems = ({ agentGroups, regions }: Known): ReadonlyArray<Stat
 const copyProblems = ({ buckets, reports }: Known): ReadonlyArray<StatusProblem> =>
   buckets.flatMap(({ name, isInAckPath, missingCopies, oldestMissingCopy: since, isFilling }) => {
     const wait = isInAckPath
-      ? remedy("repair", "Agents copy the segments by themselves. `meridian scrub` copies all of them now.")
+      ? remedy(
+          "repair",
+          "Agents copy the segments by themselves. `meridian scrub --config topology.yaml` copies all of them now."
+        )
       : remedy("repair", "Bring the bucket back. Agents then copy the segments by themselves.")
     if (isFilling) {
       const outlook = isInAckPath ? "it is being filled" : "it will be filled when it accepts writes"

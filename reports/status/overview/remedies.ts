@@ -3,6 +3,8 @@
  *
  * A runbook is a path from the package's root. Every agent serves the manual under the same path (bin/agent/manual.ts).
  */
+import { shellWord } from "#core/model/text/shell-words.ts"
+
 export const RUNBOOKS = {
   acls: "docs/security.md#enable-acls-on-a-running-cluster",
   addRegion: "docs/operations.md#add-a-region",
@@ -44,9 +46,20 @@ export interface Remedy {
 
 export const remedy = (name: keyof typeof RUNBOOKS, advice: string): Remedy => ({ advice, runbook: RUNBOOKS[name] })
 
-export const CHECK_BUCKETS = "Run `meridian buckets check` on an agent's machine, which names the cause and its fix."
-export const CHECK_DATABASE = "Run `meridian metadata check` on an agent's machine, which names the cause and its fix."
-export const RESTORE_OBJECTS = remedy("lostRecords", "Restore the objects that `meridian scrub --deep` lists.")
+/** Advice calls the topology file `topology.yaml`. This inserts the agent's own file, or none if it uses MERIDIAN_TOPOLOGY. */
+export const withTopologyFile = <Problem extends Remedy>(problem: Problem, file: string | undefined): Problem => {
+  const flag = file === undefined ? "" : ` --config ${shellWord(file)}`
+  return { ...problem, advice: problem.advice.replaceAll(" --config topology.yaml", () => flag) }
+}
+
+export const CHECK_BUCKETS =
+  "Run `meridian buckets check --config topology.yaml` on an agent's machine, which names the cause and its fix."
+export const CHECK_DATABASE =
+  "Run `meridian metadata check --config topology.yaml` on an agent's machine, which names the cause and its fix."
+export const RESTORE_OBJECTS = remedy(
+  "lostRecords",
+  "Restore the objects that `meridian scrub --config topology.yaml --deep` lists."
+)
 
 /** The remedies for the problems that only one agent can see, and which it reports as text. */
 export const NOTE_REMEDIES = {

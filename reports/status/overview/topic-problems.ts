@@ -204,7 +204,10 @@ const doubtfulRecords = (
   if (topics.length === 0) return []
   const text = `records of ${named(topics)} may be lost`
   const why = `A bucket of ${region} is new, came back empty or was replaced, and no other region has these topics.`
-  const fix = remedy("bucket", `Run \`meridian scrub --set local=${region}\` in that region to find out.`)
+  const fix = remedy(
+    "bucket",
+    `Run \`meridian scrub --config topology.yaml --set local=${region}\` in that region to find out.`
+  )
   return [affecting(topics, "unknown", problem("records", region, text, fix, { why }))]
 }
 

@@ -82,7 +82,7 @@ const refusals = (holders: ReadonlyArray<Holder>): ReadonlyArray<StatusProblem> 
     holders.filter(({ topology }) => topology.refusedWhy !== undefined),
     ({ topology }) => topology.refusedWhy!
   )
-  const fix = remedy("topology", "Correct the file, and test it with `meridian topology check`.")
+  const fix = remedy("topology", "Correct the file, and test it with `meridian topology check --config topology.yaml`.")
   return [...byReason].map(([why, [first, ...others]]) =>
     problem("agent", first!.name, `${othersText(others.length)}cannot use the changed topology file`, fix, { why })
   )
@@ -116,7 +116,8 @@ export const settingProblems = (reports: ReadonlyArray<Reporter>): ReadonlyArray
     const [most, ...others] = byValue.toSorted((left, right) => right.length - left.length)
     return others.flat().map(({ agent }) => ({ agent, name, other: most![0]!.agent }))
   })
-  const advice = "Give all agents the same value. `meridian config` on an agent's machine shows where it is set."
+  const advice =
+    "Give all agents the same value. `meridian config --config topology.yaml` on an agent's machine shows where it is set."
   return [...Map.groupBy(differences, ({ agent }) => agent)].map(([agent, own]) => {
     const text = `differs from agent ${own[0]!.other} in ${own.map(({ name }) => name).join(", ")}`
     return problem("agent", agent, text, remedy("settings", advice))

@@ -20,7 +20,14 @@ export const allOf = (names: ReadonlyArray<string>): string => new Intl.ListForm
 export const anyOf = (names: ReadonlyArray<string>): string =>
   new Intl.ListFormat("en-GB", { type: "disjunction" }).format(names)
 
-export const sentence = (text: string): string => `${text.charAt(0).toUpperCase()}${text.slice(1)}.`
+export const capitalized = (text: string): string => `${text.charAt(0).toUpperCase()}${text.slice(1)}`
+
+export const sentence = (text: string): string => `${capitalized(text)}${text.endsWith(".") ? "" : "."}`
+
+/** Warns that a drain does not move the clients of pinned topics. `topics` lists them. */
+export const pinnedWarning = (region: string, topics: string): string =>
+  `the agents of ${region} keep serving the topics that are pinned to it: ${topics}. ` +
+  "The clients of those topics stay connected, and cannot use them while the agents are stopped"
 
 /** The kinds of problem that are displayed with their kind and name in front of the text. */
 const NAMED = new Set<StatusProblem["kind"]>(["region", "bucket", "agent"])

@@ -1,8 +1,9 @@
 /** Renders the blocks of a section's view (reports/status/view.ts) on the page. */
-import { type Cell, cellOf, type Content } from "../cell.ts"
+import { cellOf, type Content } from "../cell.ts"
 import { type Block, blocksFor, type Figure, type Note, type Row, type Table } from "../view.ts"
+import { renderAdvice } from "./advice.ts"
 import { type Child, type Markup, tag } from "./markup.ts"
-import { pageOf, ROWS_PER_PAGE } from "./paging.ts"
+import { pageOf, ROWS_PER_PAGE, shortened } from "./paging.ts"
 
 /** The place where blocks are shown: a panel, or the details of a row. */
 interface Place {
@@ -47,6 +48,7 @@ export const renderBlocks = (blocks: ReadonlyArray<Block>, place: Place): Readon
 
 export const renderCell = (content: Content): Markup => {
   const { text, tone, detail, hint } = cellOf(content)
+  if (tone === "advice") return tag("span", { class: "instructions" }, ...renderAdvice(text))
   const name = tone === "command" ? "code" : "span"
   return tag(name, { class: tone, title: hint }, text, detail !== undefined && tag("small", {}, ` ${detail}`))
 }
@@ -116,7 +118,7 @@ const renderTable = (table: Table, place: Place): Markup => {
 
 /** A row that has details starts with a button, which shows them in an additional row. */
 const renderRow = (
-  { columns }: Table,
+  { columns, rows }: Table,
   row: Row,
   selected: Place | undefined,
   toggle: () => void
@@ -130,26 +132,13 @@ const renderRow = (
     const column = columns[index]!
     const attributes = { class: classOf(column), "data-head": column.head }
     if (index > 0) return tag("td", attributes, renderCell(content))
-    const first = details && selected === undefined ? shortened(cellOf(content)) : content
+    const first = details && selected === undefined ? shortened(cellOf(content), rows.shown) : content
     return tag("th", { ...attributes, scope: "row" }, selectable(renderCell(first)))
   })
   const shown = tag("tr", { key: `row ${name}` }, ...cells)
   if (details === undefined || selected === undefined) return [shown]
   const opened = tag("td", { colspan: columns.length }, tag("div", {}, ...renderBlocks(details(), selected)))
   return [shown, tag("tr", { key: "details", class: "opened" }, opened)]
-}
-
-const NAME_PART_MAX = 32
-
-/** Omits the middle of a very long name, because similar names differ at their start or at their end. */
-const shortened = (cell: Cell): Cell => {
-  const letters = Array.from(cell.text)
-  if (letters.length <= 2 * NAME_PART_MAX) return cell
-  return {
-    ...cell,
-    text: letters.toSpliced(NAME_PART_MAX, letters.length - 2 * NAME_PART_MAX, "…").join(""),
-    hint: cell.text
-  }
 }
 
 const classOf = ({ kind, isOptional }: Table["columns"][number]): string =>

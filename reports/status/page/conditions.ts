@@ -29,10 +29,15 @@ export const regionCondition = (region: RegionStatus, { buckets, time }: Pick<Ov
     const since = downSince(region)
     return { tone: "bad", text: since === undefined ? "no live agent" : `no live agent for ${agoText(since, time)}` }
   }
+  if (isSilent(region)) return { tone: "warning", text: `not responding, ${bucketText}` }
   if (live.every(({ state }) => state === "unknown")) return { tone: "unknown", text: `state unknown, ${bucketText}` }
   const tone = areBucketsGood && hasReadyAgent(region) ? "good" : "warning"
   return { tone, text: `${plural(live.length, "agent")}, ${bucketText}` }
 }
+
+/** Whether no agent of the region responds, although it is not known to be down. */
+export const isSilent = ({ agents }: RegionStatus): boolean =>
+  agents.some(isLive) && agents.filter(isLive).every(({ state }) => state === "silent")
 
 /** Whether an agent is ready to serve the region's clients. */
 export const hasReadyAgent = ({ agents }: RegionStatus): boolean =>

@@ -1,9 +1,9 @@
 /** The first sentences of the page: the state of the cluster, and whether it could lose another region [pure]. */
 import { isHarmless } from "../overview/forecast-words.ts"
-import { isLive, type Overview, type StatusProblem } from "../overview/overview.ts"
+import { allAgents, isLive, type Overview, type RegionLoss, type StatusProblem } from "../overview/overview.ts"
 import { allOf, anyOf, maintenanceOf, problemText, sentence } from "../overview/words.ts"
 import { type Tone } from "../cell.ts"
-import { hasReadyAgent, isPlanned } from "./conditions.ts"
+import { hasReadyAgent, isPlanned, isSilent } from "./conditions.ts"
 
 export interface Headline {
   readonly tone: Tone
@@ -22,7 +22,7 @@ export const headlineOf = (status: Overview): Headline => {
   if (state === "unavailable") {
     const records = problems.find(({ kind }) => kind === "records")
     const lead = records === undefined ? "Acknowledged records are safe." : problemSentence(records, status)
-    return { tone: "bad", problem, title: "", lead: worst?.why ?? lead }
+    return { tone: "bad", problem, title: "", lead: worst?.why ? sentence(worst.why) : lead }
   }
   const ofTopics = problems.filter(isOfTopics)
   const stranded = status.ifRegionLost.filter((loss) => loss.isDown && loss.clients?.stranded.length)
@@ -35,8 +35,27 @@ export const headlineOf = (status: Overview): Headline => {
   const isMaintenance = worst !== undefined && isPlanned(worst, status)
   const incomplete = isMaintenance ? incompleteHeadline(status) : undefined
   if (incomplete !== undefined) return incomplete
-  const lead = [...(isMaintenance ? ["This is planned maintenance."] : []), ...readable(status), forecastOf(status)]
+  const silent = silentHeadline(status, worst?.kind === "agent" ? undefined : problem)
+  if (silent !== undefined) return silent
+  const planned = isMaintenance ? ["This is planned maintenance.", ...(worst.why ? [sentence(worst.why)] : [])] : []
+  const lead = [...planned, ...readable(status), forecastOf(status)]
   return { tone: isMaintenance ? "planned" : "bad", problem, title: "Writes continue.", lead: lead.join(" ") }
+}
+
+/** A brief silence of a whole region or of the sequencer proves neither that writes continue nor that they have stopped. */
+const silentHeadline = (status: Overview, cause: string | undefined): Headline | undefined => {
+  const regions = status.regions.filter(isSilent).map(({ name }) => name)
+  const sequencer = allAgents(status).find(({ isSequencer, state }) => isSequencer && state === "silent")
+  if (regions.length === 0 && sequencer === undefined) return undefined
+  const subject = regions.length === 0 ? "The sequencer" : allOf(regions)
+  const text = `${subject} ${regions.length > 1 ? "are" : "is"} not responding.`
+  const lead = `${status.answeredBy} gets no response, but an agent may only be busy. No failure is confirmed yet.`
+  return {
+    tone: cause === undefined ? "warning" : "bad",
+    problem: cause ?? text,
+    title: cause === undefined ? "" : text,
+    lead
+  }
 }
 
 const isOfTopics = ({ kind }: StatusProblem): boolean => ["placement", "records", "mirror"].includes(kind)
@@ -123,7 +142,20 @@ const forecastOf = ({ ifRegionLost }: Overview): string => {
   if (remaining.every((loss) => isHarmless(loss) || loss.writes.isUnknown)) {
     return "It is not known whether the metadata database would survive the loss of a region."
   }
-  if (isOneDown && needed.length === remaining.length)
+  const stopsWrites = ({ writes }: RegionLoss): boolean => !writes.goOn && !writes.isUnknown
+  if (isOneDown && remaining.every(stopsWrites))
     return `The cluster cannot lose another region until ${downCount === 1 ? "the" : "a"} failed one is back.`
-  return `Losing ${anyOf(needed)} now would interrupt writes or reads.`
+  // Each region gets the verdict that its entry in the panel has.
+  const effectOf = (loss: RegionLoss): string => {
+    if (!loss.writes.goOn) return stopsWrites(loss) ? "would stop writes" : "may stop writes"
+    return loss.reads.isByPlacement ? "would affect async or local topics" : "would leave some records unreadable"
+  }
+  const byEffect = Map.groupBy(
+    remaining.filter((loss) => !isHarmless(loss)),
+    effectOf
+  )
+  return Array.from(
+    byEffect,
+    ([effect, losses]) => `Losing ${anyOf(losses.map(({ region }) => region))} now ${effect}.`
+  ).join(" ")
 }

@@ -6,6 +6,7 @@
 import { type ClusterStatus, noticesOf, SECTIONS } from "../cluster-status.ts"
 import { forecastTitle } from "../overview/forecast-words.ts"
 import { isLive, ownAddressOf } from "../overview/overview.ts"
+import { sentence } from "../overview/words.ts"
 import { type Block, blocksFor } from "../view.ts"
 import { choicesOf, renderBlocks, renderFigure } from "./blocks.ts"
 import { byId, patch } from "./dom.ts"
@@ -120,7 +121,7 @@ const poll = async (): Promise<void> => {
     const body: unknown = await response.json()
     if (!response.ok) {
       const { reasons = [] } = body as { readonly reasons?: ReadonlyArray<string> }
-      return showStale("starting", "This agent is starting.", reasons.map((reason) => `${reason}.`).join(" "))
+      return showStale("not ready", "This agent is not ready.", reasons.map(sentence).join(" "))
     }
     show(body as ClusterStatus)
     pulse("live", "live")

@@ -1,5 +1,7 @@
-/** Selects the rows that a table shows: it applies the search, and cuts out one page [pure]. */
+/** Selects the rows that a table shows: it applies the search, cuts out one page, and shortens long names [pure]. */
 import { type Shortened } from "#core/model/collections/shortened.ts"
+import { type Cell, cellOf } from "../cell.ts"
+import { type Row } from "../view.ts"
 
 export const ROWS_PER_PAGE = 8
 
@@ -28,4 +30,21 @@ export const pageOf = <Item extends { readonly name: string; readonly keywords?:
   // Without this note, an empty search result would suggest that the item does not exist.
   const unlisted = total > shown.length ? ` (${total - shown.length} more are not listed or searched)` : ""
   return { rows, index, isLast: index === lastIndex, summary: position + unlisted }
+}
+
+const NAME_PART_MAX = 32
+
+const withoutMiddle = (text: string): string => {
+  const letters = Array.from(text)
+  const excess = letters.length - 2 * NAME_PART_MAX
+  return excess <= 0 ? text : letters.toSpliced(NAME_PART_MAX, excess, "…").join("")
+}
+
+/** Omits the middle of a very long name, unless that is where it differs from the name in another row. */
+export const shortened = (cell: Cell, rows: ReadonlyArray<Pick<Row, "cells">>): Cell => {
+  const text = withoutMiddle(cell.text)
+  if (text === cell.text) return cell
+  const names = rows.map(({ cells }) => cellOf(cells()[0]!).text)
+  const isAmbiguous = names.some((name) => name !== cell.text && withoutMiddle(name) === text)
+  return isAmbiguous ? cell : { ...cell, text, hint: cell.text }
 }

@@ -4,7 +4,8 @@ import { forecastOf } from "../overview/forecast-words.ts"
 import { type Overview, type RegionLoss, type StatusProblem } from "../overview/overview.ts"
 import { type Remedy } from "../overview/remedies.ts"
 import { type Notice } from "../view.ts"
-import { problemText } from "../overview/words.ts"
+import { capitalized, problemText } from "../overview/words.ts"
+import { renderAdvice } from "./advice.ts"
 import { isPlanned } from "./conditions.ts"
 import { type Markup, tag } from "./markup.ts"
 
@@ -44,7 +45,7 @@ export const renderProblems = (status: Overview, notices: ReadonlyArray<Notice> 
     tag(
       "li",
       { key: problemKey(problem) },
-      tag("span", { class: isPlanned(problem, status) ? "planned" : "bad" }, problemText(problem)),
+      tag("span", { class: isPlanned(problem, status) ? "planned" : "bad" }, capitalized(problemText(problem))),
       problem.since !== null && tag("span", { class: "since" }, agoText(problem.since, status.time)),
       // A cause can be a long error message. It takes one line until the user expands it.
       problem.why !== null && tag("details", { class: "why" }, tag("summary", {}, problem.why)),
@@ -52,18 +53,14 @@ export const renderProblems = (status: Overview, notices: ReadonlyArray<Notice> 
     )
   )
   const noticed = notices.map((notice) =>
-    tag("li", { key: notice.text }, tag("span", { class: "warning" }, notice.text), renderRemedy(notice))
+    tag("li", { key: notice.text }, tag("span", { class: "warning" }, capitalized(notice.text)), renderRemedy(notice))
   )
   const all = [...problems, ...noticed]
   return all.length > 0 ? all : [tag("li", { class: "unknown" }, "No problems are reported.")]
 }
 
-/** Every second part of the advice is a command. The link is relative, so that it also works behind a proxy. */
-const renderRemedy = ({ advice, runbook }: Remedy): Markup => {
-  const wordsOf = (command: string) => command.split(/( )/).map((word) => (word === " " ? word : tag("span", {}, word)))
-  const parts = advice.split("`").map((part, index) => (index % 2 === 0 ? part : tag("code", {}, ...wordsOf(part))))
-  return tag("p", { class: "advice" }, ...parts, " ", tag("a", { href: runbook }, "Runbook"))
-}
+const renderRemedy = ({ advice, runbook }: Remedy): Markup =>
+  tag("p", { class: "advice" }, ...renderAdvice(advice), " ", tag("a", { href: runbook }, "Runbook"))
 
 /** The text of a problem about missing copies contains a changing count, which must not close its expanded cause. */
 const problemKey = ({ kind, name, text }: StatusProblem): string => `${kind} ${name} ${kind === "copies" ? "" : text}`

@@ -136,7 +136,7 @@ export const statusPageStates: SystemTest = {
     status = { ...outage, ...tables, ifRegionLost, problems: [...outage.problems, ...more] }
     await showsEverywhere("outage", "us-west-2 is down.")
     await shows(desktop, "#agents", "down (40 s)")
-    await shows(phone, "#problems", "Run meridian buckets check on an agent's machine")
+    await shows(phone, "#problems", "Run meridian buckets check --config topology.yaml on an agent's machine")
     const [list, last] = [rectOf("#problems"), rectOf("#problems li:nth-child(9)")]
     assert.equal(await desktop.evaluate(`${last}.bottom <= ${list}.bottom`), true, "all problems are visible")
 

@@ -117,6 +117,7 @@ function joinGroup({ dir, onEnd }: Context, { bootstrap }: Cluster, clientId: st
 /** The group and the partition that lag are the last by name, but the first on the page. */
 async function checkLaggingGroup(page: Page): Promise<void> {
   await shows(page, "#consumer-groups tbody th", "shipping")
+  await shows(page, "#consumer-groups tbody tr", "shipping no offset yet")
   await click(page, "#consumer-groups .select")
   await shows(page, "#consumer-groups .opened tbody tr", `${topic} 5 none 3 up to 3`)
   await shows(page, "#consumer-groups .opened tbody tr", "shipper-3 (127.0.0.1)")
@@ -163,7 +164,8 @@ async function checkTables(page: Page): Promise<void> {
 
 async function checkLostPinnedTopic(page: Page): Promise<void> {
   await shows(page, "#headline", "us-west-2 and eu-west-1 are down.")
-  await shows(page, "#problems", "Start an agent there: meridian agent --config topology.yaml --region eu-west-1.")
+  await shows(page, "#problems", "Start an agent there: meridian agent --config /")
+  await shows(page, "#problems", "topology.yaml --region eu-west-1.")
   await shows(page, "#problems", "patients with the placement local:eu-west-1 cannot be written or read")
   await isTrue(
     page,

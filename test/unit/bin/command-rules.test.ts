@@ -2,6 +2,7 @@
  * Goal: all commands follow the same rules, so that a new one cannot forget `--json`, `--dry-run` or an example.
  * Method: the help of every command in the program's list. Examples are parsed, but not run.
  */
+import { globSync, readFileSync } from "node:fs"
 import * as NodeServices from "@effect/platform-node/NodeServices"
 import { assert, describe, it } from "@effect/vitest"
 import { Context, Effect, Option } from "effect"
@@ -32,6 +33,29 @@ const parse = Effect.fnUntraced(function* (command: Command.Command.Any, args: R
 it("lists every top-level command in a group", () => {
   for (const { group } of meridian.subcommands) assert.isString(group)
 })
+
+it.effect(
+  "the commands that the status and the alerts suggest have their arguments, and name a topology if they need one",
+  () =>
+    Effect.gen(function* () {
+      const texts = globSync(["reports/status/**/*.ts", "terraform/dashboards/rules.yaml"]).map((file) =>
+        readFileSync(file, "utf8")
+          .replaceAll(/\/\*\*.*?\*\/|\/\/ .*?$/gms, "")
+          .replaceAll(/\$\{.*?\}|\{\{.*?\}\}/g, "NAME")
+      )
+      const lines = new Set(texts.flatMap((text) => text.match(/(?<=[ "\\]`)meridian\s[^`\\]+/g) ?? []))
+      assert.isAbove(lines.size, 15)
+      for (const line of lines) {
+        const words = line.split(/\s+/)
+        const [path, command] = commandsBelow("meridian", meridian).findLast(([each]) =>
+          `${words.join(" ")} `.startsWith(`${each} `)
+        )!
+        const { flags } = yield* parse(command, ["--help"])
+        if (flags.some(({ name }) => name === "config")) assert.include(words, "--config", line)
+        yield* parse(command, words.slice(path.split(" ").length))
+      }
+    })
+)
 
 describe.each(commandsBelow("meridian", meridian))("%s", (path, command) => {
   it.effect("has a help with an example, which fits into 60 columns and loses no word", () =>

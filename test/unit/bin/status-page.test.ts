@@ -8,8 +8,10 @@ import { agentCondition } from "#reports/status/sections/overview/agents.ts"
 import { bucketCondition } from "#reports/status/sections/overview/regions.ts"
 import { section as groupsView } from "#reports/status/sections/groups/view.ts"
 import { section as topicsView } from "#reports/status/sections/topics/view.ts"
+import { section as clientsView } from "#reports/status/sections/clients/view.ts"
+import { renderAdvice } from "#reports/status/page/advice.ts"
 import { regionCondition } from "#reports/status/page/conditions.ts"
-import { pageOf } from "#reports/status/page/paging.ts"
+import { pageOf, shortened } from "#reports/status/page/paging.ts"
 import { renderProblems, suggestionOf } from "#reports/status/page/panels.ts"
 import { headlineOf } from "#reports/status/page/headline.ts"
 import { statusPage } from "../../../bin/agent/status-page.ts"
@@ -132,6 +134,17 @@ describe("a table", () => {
     assert.strictEqual(summaryOf("absent", 0, 40), "No matches (5 more are not listed or searched)")
   })
 
+  it("shortens a long name, unless another name would look the same", () => {
+    const [blue, green, other] = ["blue", "green", "x".repeat(9)].map(
+      (middle, index) => `${"a".repeat(40)}${middle}${(index < 2 ? "z" : "y").repeat(40)}`
+    )
+    const rows = [blue, green, other].map((name) => ({ cells: () => [name] }))
+    assert.deepStrictEqual(
+      [blue, green, other].map((text) => shortened({ text }, rows).text),
+      [blue, green, `${"a".repeat(32)}…${"y".repeat(32)}`]
+    )
+  })
+
   const namesOf = ([{ rows }]) => rows.shown.map(({ name }) => name)
 
   it("orders topics by name, but starts with those that have a problem", () => {
@@ -156,6 +169,43 @@ describe("a table", () => {
     const blocks = groupsView.view(sampleStatus({}, { groups: { total: 5, shown: groups } }))
     assert.deepStrictEqual(namesOf(blocks), ["small", "worst", "p-9", "p-10", "idle"])
     assert.deepStrictEqual(namesOf(blocks[0].rows.shown[0].details().slice(-1)), ["a-3 0", "a 2", "a 10"])
+  })
+})
+
+describe("the panel of clients", () => {
+  const row = {
+    ...sampleStatus().traffic,
+    clientId: null,
+    library: "kafkajs",
+    version: "",
+    connections: 0,
+    produceLatencyMs: null,
+    limit: null,
+    defects: ["frozen"],
+    avoidedDefects: [],
+    refusals: [],
+    inlineBytesPerSecond: 0
+  }
+  const shown = ["us-east-1", "us-west-2"].map((region) => ({ ...row, region }))
+  const defects = [{ id: "frozen", problem: "It hangs", advice: "Use the `socketFactory` in docs/clients.md" }]
+  const blocks = clientsView.view(
+    sampleStatus({}, { clients: { applications: { total: 2, shown }, defects, gaps: [] } })
+  )
+  const { columns, rows } = blocks.find(({ kind }) => kind === "table")
+
+  it("tells its rows apart on a phone", () => {
+    const [east, west] = rows.shown.map(({ cells }) => cells().filter((_, index) => !columns[index].isOptional))
+    assert.notDeepEqual(east, west)
+  })
+
+  it("states the window of its rates", () => {
+    assert.match(blocks.at(-1).lines[0], /last 30 to 60 s, and include connections that have closed .* cover 5 s/)
+  })
+
+  it("shows the settings of its advice as code, and links to the manual", () => {
+    const [{ text, tone }] = rows.shown[0].details()[0].lines
+    const parts = renderAdvice(text).map((part) => part.attributes?.href ?? part.name ?? part)
+    assert.deepStrictEqual([tone, ...parts], ["advice", "It hangs. Use the ", "code", " in ", "docs/clients.md", "."])
   })
 })
 

@@ -47,7 +47,11 @@ describe("what another agent says of itself", () => {
       const { links } = yield* world
       // Nobody listens there.
       const answer = yield* requestReport(links, { ...agentAt(SERVER, 1), session: "9".repeat(32) }, 5_000)
-      assert.deepStrictEqual(answer, { kind: "silent", why: "its port is closed: the process has exited" })
+      assert.deepStrictEqual(answer, {
+        kind: "silent",
+        why: "its port is closed: the process has exited",
+        hasExited: true
+      })
     }).pipe(Effect.provide(loopback))
   )
 

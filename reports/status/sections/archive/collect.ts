@@ -68,7 +68,7 @@ const combine = (
 
 const FIX = remedy(
   "archive",
-  "Run `meridian buckets check` in the sequencer's region, and check the policy for `meridian-archive/`."
+  "Run `meridian buckets check --config topology.yaml` in the sequencer's region, and check the policy for `meridian-archive/`."
 )
 
 const markerProblemsOf = (all: ReadonlyArray<ArchiveReport>): ReadonlyArray<StatusProblem> => {

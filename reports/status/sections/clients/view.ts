@@ -8,11 +8,12 @@ import {
   inlineWritersOf,
   libraryText,
   needsAttention,
+  RATES_NOTE,
   REFUSAL_ADVICE,
   refusalsText,
   UNKNOWN_ZONE_ADVICE
 } from "#reports/clients/client-list.ts"
-import { type Column, NONE, READ, WRITTEN } from "../../cell.ts"
+import { adviceCell, type Column, NONE, READ, WRITTEN } from "../../cell.ts"
 import { type Block, inTerminal, note, onPage, type SectionView, sortedBy, table } from "../../view.ts"
 
 export interface ClientsFields {
@@ -39,11 +40,20 @@ export const section: SectionView<ClientsFields> = {
     return [
       inTerminal(note(LABEL, ...summaryLines(applications.shown))),
       note("largest inline writers", ...inlineLines(applications.shown)),
-      onPage(table(rows, { nameOf, columns, details: (row) => detailsOf(row, clients) })),
+      onPage(
+        table(rows, {
+          nameOf,
+          keywordsOf: (row) => [findingsText(row)],
+          columns,
+          details: (row) => detailsOf(row, clients)
+        })
+      ),
       onPage(
         note(
           undefined,
-          ...(applications.total === 0 ? ["Clients appear here when they connect."] : []),
+          ...(applications.total === 0
+            ? ["Clients appear here when they connect."]
+            : [`${RATES_NOTE} The other rates on this page cover 5 s.`]),
           ...(hasIds ? [] : [WITHOUT_IDS]),
           ...gaps.map((gap) => ({ text: `The list is incomplete: ${gap}.`, tone: "unknown" as const }))
         )
@@ -52,7 +62,7 @@ export const section: SectionView<ClientsFields> = {
   }
 }
 
-const WITHOUT_IDS = "Client ids are hidden, because this port has no token. The command meridian clients lists them."
+const WITHOUT_IDS = adviceCell("Client ids are hidden, because this port has no token. `meridian clients` lists them.")
 
 const nameOf = (row: ClientStatus): string => `${row.clientId ?? ""} ${libraryText(row)} ${row.region}`.trimStart()
 
@@ -80,7 +90,7 @@ const CLIENT_ID: Column<ClientStatus> = { head: "client id", kind: "name", cell:
 
 const COLUMNS: ReadonlyArray<Column<ClientStatus>> = [
   { head: "library", kind: "name", cell: libraryText },
-  { head: "region", isOptional: true, cell: ({ region }) => region },
+  { head: "region", cell: ({ region }) => region },
   { head: "connections", kind: "number", isOptional: true, cell: ({ connections }) => String(connections) },
   WRITTEN,
   {
@@ -100,10 +110,16 @@ const COLUMNS: ReadonlyArray<Column<ClientStatus>> = [
 
 const detailsOf = (row: ClientStatus, { defects }: ClientList<ClientStatus>): ReadonlyArray<Block> => {
   const defectNotes = (label: string, ids: ReadonlyArray<string>): ReadonlyArray<Block> =>
-    defects.flatMap(({ id, problem, advice }) => (ids.includes(id) ? note(label, `${problem}. ${advice}.`) : []))
+    defects.flatMap(({ id, problem, advice }) =>
+      ids.includes(id) ? note(label, adviceCell(`${problem}. ${advice}.`)) : []
+    )
   const notes = [
-    ...(row.refusals.length > 0 ? [note("refused", `${refusalsText(row)}.`), note("fix", `${REFUSAL_ADVICE}.`)] : []),
-    ...(row.limit === null ? [] : [note("limit", `${row.limit.why}.`), note("fix", `${row.limit.advice}.`)]),
+    ...(row.refusals.length > 0
+      ? [note("refused", `${refusalsText(row)}.`), note("fix", adviceCell(`${REFUSAL_ADVICE}.`))]
+      : []),
+    ...(row.limit === null
+      ? []
+      : [note("limit", `${row.limit.why}.`), note("fix", adviceCell(`${row.limit.advice}.`))]),
     ...(row.hasUnknownZone === true ? [note("unknown zone", `${UNKNOWN_ZONE_ADVICE}.`)] : []),
     ...defectNotes(bugText(row), row.defects),
     ...defectNotes("avoided bug", row.avoidedDefects)

@@ -11,6 +11,7 @@ import { CommitLog } from "#core/log/commit-log.ts"
 import { LogCheck } from "#core/log/log-check.ts"
 import { isInternalTopic } from "#core/model/internal-topics.ts"
 import { firstItemsText, isoTime } from "#core/model/text/formatting.ts"
+import { type AgentRecord } from "#core/ports/metadata-store.ts"
 import { PeerDirectory } from "#core/ports/peer-directory.ts"
 import { drainedRegions } from "#regions/drained-regions.ts"
 import { statusLimits } from "../../limits.ts"
@@ -37,10 +38,7 @@ export const section = defineSection(
     const snapshots = () => state.snapshots.taken
     const topics = () => state.topics()
     const watches = [
-      watch("agent", allMembers, ({ session, name }) => [session, name], {
-        added: ["info", (agents) => `${agents} joined the cluster`],
-        removed: ["warning", (agents) => `${agents} left the cluster`]
-      }),
+      watchAgents(allMembers, () => drainedRegions(state)),
       watch("sequencer", sequencers, (name) => [state.epoch, name], {
         added: ["info", (sequencer) => `${sequencer} took over the log`]
       }),
@@ -91,32 +89,55 @@ export const makeCollector = (nowMs: () => number, watches: ReadonlyArray<Watch>
   }
 }
 
+/** An agent of a drained region gives up its membership, although it keeps running. */
+export const watchAgents = (members: () => ReadonlyArray<AgentRecord>, drained: () => ReadonlySet<string>): Watch => {
+  const left: Change = ["warning", (agents) => `${agents} left the cluster`]
+  const wasDrained: Change = ["info", (agents, was) => `${agents} ${was} drained`]
+  return watch("agent", members, ({ session, name }) => [session, name], {
+    added: ["info", (agents) => `${agents} joined the cluster`],
+    removed: ({ region }) => (drained().has(region) ? wasDrained : left)
+  })
+}
+
 /** Reports the items that enter or leave a list. `identify` returns undefined for an item that is ignored. */
 export const watch = <Item>(
   kind: ClusterEvent["kind"],
   read: () => ReadonlyArray<Item>,
   identify: (item: Item) => readonly [id: string | number, name: string] | undefined,
-  { added, removed }: { readonly added: Change; readonly removed?: Change }
+  { added, removed }: { readonly added: Change; readonly removed?: Change | ((item: Item) => Change) }
 ): Watch => {
-  const namesOf = (list: ReadonlyArray<Item>) => new Map(list.map(identify).filter((entry) => entry !== undefined))
+  const byId = (list: ReadonlyArray<Item>) =>
+    new Map(
+      list.flatMap((item) => {
+        const identity = identify(item)
+        return identity === undefined ? [] : [[identity[0], { name: identity[1], item }] as const]
+      })
+    )
   let items = read()
-  let names = namesOf(items)
-  const eventsOf = (change: Change | undefined, present: typeof names, absent: typeof names): ReturnType<Watch> => {
-    const changed = [...present].flatMap(([id, name]) => (absent.has(id) ? [] : name))
-    if (change === undefined || changed.length === 0) return []
-    const [level, text] = change
-    const list = firstItemsText(changed.slice(0, statusLimits.statusNamesMax), changed.length)
-    return [
-      { kind, level, text: changed.length === 1 ? text(`${kind} ${list}`, "was") : text(`${kind}s ${list}`, "were") }
-    ]
+  let known = byId(items)
+  const eventsOf = (change: typeof removed, present: typeof known, absent: typeof known): ReturnType<Watch> => {
+    if (change === undefined) return []
+    const changed = [...present].flatMap(([id, entry]) => (absent.has(id) ? [] : entry))
+    const byChange = Map.groupBy(changed, ({ item }) => (typeof change === "function" ? change(item) : change))
+    return Array.from(byChange, ([[level, text], same]) => {
+      const list = firstItemsText(
+        same.slice(0, statusLimits.statusNamesMax).map(({ name }) => name),
+        same.length
+      )
+      return {
+        kind,
+        level,
+        text: same.length === 1 ? text(`${kind} ${list}`, "was") : text(`${kind}s ${list}`, "were")
+      }
+    })
   }
   return () => {
-    const [previous, before] = [items, names]
+    const [previous, before] = [items, known]
     items = read()
     // A long list, such as that of the topics, is the same array until it changes.
     if (items === previous) return []
-    names = namesOf(items)
-    return [...eventsOf(removed, before, names), ...eventsOf(added, names, before)]
+    known = byId(items)
+    return [...eventsOf(removed, before, known), ...eventsOf(added, known, before)]
   }
 }
 

@@ -1,7 +1,7 @@
 /** Shows the placements that are in use, and the moves between them [pure]. */
 import { bytesText, plural, storedTopicText } from "#core/model/text/formatting.ts"
 import { type MoveStatus, type Overview, type PlacementStatus } from "../../overview/overview.ts"
-import { type Cell, type Column, READ, WRITTEN } from "../../cell.ts"
+import { adviceCell, type Cell, type Column, type Content, READ, WRITTEN } from "../../cell.ts"
 import { note, type SectionView, table } from "../../view.ts"
 
 export const placements: SectionView = {
@@ -62,8 +62,8 @@ const moveText = ({ topic: name, isDeleted, placement, phase, remainingBytes, to
 }
 
 /** Describes the first few moves, and counts the others. */
-const moveTexts = ({ moves }: Overview): ReadonlyArray<string> => {
+const moveTexts = ({ moves }: Overview): ReadonlyArray<Content> => {
   const texts = moves.shown.slice(0, MOVES_DESCRIBED).map(moveText)
   const others = moves.total - texts.length
-  return others > 0 ? [...texts, `\`meridian storage status\` lists ${plural(others, "more move")}`] : texts
+  return others > 0 ? [...texts, adviceCell(`\`meridian storage status\` lists ${plural(others, "more move")}`)] : texts
 }

@@ -1,7 +1,7 @@
 /** The snapshots, which keep their records from retention and compaction until they expire [pure]. */
 import { agoText, firstItemsText } from "#core/model/text/formatting.ts"
 import { type Shortened } from "#core/model/collections/shortened.ts"
-import { countCell } from "../../cell.ts"
+import { adviceCell, type Cell, countCell } from "../../cell.ts"
 import { nameOf, note, onPage, type SectionView, table } from "../../view.ts"
 
 export interface SnapshotsFields {
@@ -31,7 +31,15 @@ export const section: SectionView<SnapshotsFields> = {
           { head: "age", kind: "number", isOptional: true, cell: ({ takenAt }) => agoText(takenAt, time) },
           { head: "expires in", kind: "number", cell: ({ expiresAt }) => agoText(time, expiresAt) }
         ]
-      })
+      }),
+      note(undefined, snapshotAdvice(snapshots.length === 1 ? snapshots[0]!.name : "NAME"))
     ]
   }
 }
+
+/** Meridian has validated the name, so it needs no quoting. */
+export const snapshotAdvice = (name: string): Cell =>
+  adviceCell(
+    "Until it expires, a snapshot keeps its records past their retention and compaction, and its topics cannot be deleted. " +
+      `\`meridian snapshot delete ${name}\` ends it earlier.`
+  )

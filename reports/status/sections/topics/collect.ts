@@ -39,6 +39,7 @@ export const collector: Collector<TopicsFields> = {
       .toSorted(byAttention)
       .slice(0, statusListedMax)
     const consumers = yield* findConsumers(state, listed)
+    const snapshots = findSnapshots(state)
     const partitionsMax = Math.min(statusGroupPartitionsMax, Math.floor(statusPartitionsMax / listed.length))
     const yieldAfter = makeYielder(SLICE)
     const shown: Array<TopicStatus> = []
@@ -48,6 +49,7 @@ export const collector: Collector<TopicsFields> = {
       const details = topic && {
         ...sizesOf(topic, partitionsMax),
         retention: retentionOf(topic, state),
+        ...(snapshots.has(topic.topicId) && { snapshots: snapshots.get(topic.topicId)!.list() }),
         consumers: consumers.get(row.name)!.list()
       }
       shown.push({ ...row, ...details })
@@ -94,6 +96,16 @@ const retentionOf = (topic: TopicState, state: LogState): Retention => {
     isCompacted: config.isCompacted,
     followsSource: isMirrored(topic)
   }
+}
+
+/** Returns the names of the snapshots that have each topic, by its id. */
+const findSnapshots = (state: LogState): ReadonlyMap<string, Largest<string>> => {
+  const byTopic = new Map<string, Largest<string>>()
+  for (const { name, expiresAtMs, topics } of state.snapshots.taken) {
+    for (const { topicId } of topics)
+      byTopic.getOrInsertComputed(topicId, () => new Largest(statusLimits.statusNamesMax)).add(expiresAtMs, () => name)
+  }
+  return byTopic
 }
 
 /** Visits every committed offset and start offset once, and returns the consumers of each listed topic by its name. */

@@ -1,10 +1,22 @@
 /** The topics: their state, placement, traffic, size and retention, and their partitions and consumers [pure]. */
-import { bytesText, durationText } from "#core/model/text/formatting.ts"
+import { bytesText, durationText, firstItemsText } from "#core/model/text/formatting.ts"
 import { isServing, type Overview, type TopicCondition, type Traffic } from "../../overview/overview.ts"
 import { type Shortened } from "#core/model/collections/shortened.ts"
-import { type Cell, type Column, type Content, countCell, exactText, NONE, READ, UNKNOWN, WRITTEN } from "../../cell.ts"
+import {
+  adviceCell,
+  type Cell,
+  type Column,
+  type Content,
+  countCell,
+  exactText,
+  NONE,
+  READ,
+  UNKNOWN,
+  WRITTEN
+} from "../../cell.ts"
 import { lagCell, type LagFields } from "../../lag.ts"
 import { type Block, facts, nameOf, note, onPage, type SectionView, sortedBy, table } from "../../view.ts"
+import { snapshotAdvice } from "../snapshots/view.ts"
 
 export interface TopicsFields {
   /** `shown` has the topics with a problem, and then the busiest topics. */
@@ -26,6 +38,8 @@ export interface TopicStatus extends Traffic {
   readonly sizeBytes?: number
   /** Null if the caller may not see the topic's configs. */
   readonly retention?: Retention | null
+  /** The names of the snapshots that keep records of the topic. Absent if there are none. */
+  readonly snapshots?: Shortened<string>
   readonly largestPartitions?: ReadonlyArray<PartitionSize>
   /** The groups that consume the topic or have offsets in it, by descending lag. */
   readonly consumers?: Shortened<Consumer>
@@ -63,7 +77,9 @@ export const section: SectionView<TopicsFields> = {
     const rows = sortedBy(topics, ({ name, state }) => `${state === "available" ? 1 : 0} ${name}`)
     const rates = topics.hasUncountedTraffic ? [WRITTEN, READ].map(unlessIdle) : [WRITTEN, READ]
     return [
-      onPage(table(rows, { nameOf, columns: columnsWith(rates), details: (topic) => detailsOf(topic, problems) }))
+      onPage(
+        table(rows, { nameOf, keywordsOf, columns: columnsWith(rates), details: (topic) => detailsOf(topic, problems) })
+      )
     ]
   }
 }
@@ -90,9 +106,13 @@ const TONES: Readonly<Record<TopicCondition, Cell["tone"]>> = {
   "not-writable": "bad"
 }
 
+const stateCell = ({ state = "unknown" }: TopicStatus): Cell => ({ tone: TONES[state], text: state.replace("-", " ") })
+
+const keywordsOf = (topic: TopicStatus): ReadonlyArray<string> => [stateCell(topic).text, topic.placement ?? ""]
+
 const columnsWith = (rates: ReadonlyArray<Column<Traffic>>): ReadonlyArray<Column<TopicStatus>> => [
   { head: "topic", kind: "name", cell: nameOf },
-  { head: "state", cell: ({ state = "unknown" }) => ({ tone: TONES[state], text: state.replace("-", " ") }) },
+  { head: "state", cell: stateCell },
   { head: "placement", isOptional: true, cell: placementCell },
   { head: "retention", isOptional: true, cell: retentionCell },
   ...rates,
@@ -130,7 +150,8 @@ const retentionCell = ({ retention }: TopicStatus): Content => {
 const detailsOf = (topic: TopicStatus, problems: Overview["problems"]): ReadonlyArray<Block> => [
   ...problems
     .filter(({ topics }) => topics?.shown.includes(topic.name))
-    .map(({ text, advice }) => note("problem", { text, tone: "bad" }, advice.replaceAll("`", ""))),
+    .map(({ text, advice }) => note("problem", { text, tone: "bad" }, adviceCell(advice))),
+  ...(topic.snapshots ? [snapshotsNote(topic.snapshots)] : []),
   facts(undefined, [
     ["offset span", { text: exactText(topic.records), hint: "A compacted topic has fewer records than offsets." }]
   ]),
@@ -158,5 +179,8 @@ const detailsOf = (topic: TopicStatus, problems: Overview["problems"]): Readonly
     ? [note(undefined, "These are its largest partitions.")]
     : [])
 ]
+
+const snapshotsNote = ({ shown, total }: Shortened<string>): Block =>
+  note("snapshots", firstItemsText(shown, total), snapshotAdvice(total === 1 ? shown[0]! : "NAME"))
 
 const partitionText = ({ partition }: PartitionSize): string => String(partition)

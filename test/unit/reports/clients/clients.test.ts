@@ -139,7 +139,7 @@ describe("the list of clients", () => {
   it("prints a client's text on one line, without control characters", () => {
     const client = clientOfSoftware("\u001b[2J", "1\u202e")
     const text = clientsText(listFrom([[connection({ clientId: "a\nb\u009b", client })]]), { verbose: true })
-    assert.lengthOf(text.trimEnd().split("\n"), 2)
+    assert.match(text, /^client id .*\n.*\nThe rates of clients are means of the last 30 to 60 s.*\n$/)
     assert.notMatch(text.replaceAll("\n", ""), /\p{C}/u)
   })
 })

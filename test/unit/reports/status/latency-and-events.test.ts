@@ -51,3 +51,16 @@ it("events are the changes after the start, and many events of one kind do not d
     [statusLimits.statusEventsMax + 1, "topic t-100 was added", "agents a, b left"]
   )
 })
+
+it("an agent of a drained region is reported as drained, and not as having left the cluster", () => {
+  let members = [EAST, WEST].map((region) => ({ session: region, name: `${region}-1`, region }))
+  const changes = events.watchAgents(
+    () => members,
+    () => new Set([WEST])
+  )
+  members = []
+  assert.deepEqual(
+    changes().map(({ level, text }) => `${level}: ${text}`),
+    ["warning: agent us-east-1-1 left the cluster", "info: agent us-west-2-1 was drained"]
+  )
+})

@@ -14,6 +14,8 @@ import { statusLimits } from "#reports/status/limits.ts"
 import { makeCollector } from "#reports/status/sections/groups/collect.ts"
 import { makeCollector as makeSharesCollector } from "#reports/status/sections/share-groups/collect.ts"
 import { collector as topicsCollector } from "#reports/status/sections/topics/collect.ts"
+import { section as topicsView } from "#reports/status/sections/topics/view.ts"
+import { section as snapshotsSection } from "#reports/status/sections/snapshots/collect.ts"
 import { statusText } from "../../../../bin/commands/status/text.ts"
 import { assignedRecords, classicRecords } from "../../../samples/group-records.ts"
 import { acting, EAST, NO_TRAFFIC, report, reporting, statusOf, WEST } from "./overview/reported-cluster.ts"
@@ -43,7 +45,7 @@ const sharesCollector = makeSharesCollector(UNWATCHED)
 
 const stateWith = (
   commits: Record<string, ReadonlyArray<Commit>>,
-  { topics = [topicOf("orders", 300)], records = new Map(), shares = new ShareTable() } = {}
+  { topics = [topicOf("orders", 300)], records = new Map(), shares = new ShareTable(), snapshots = [] } = {}
 ) => {
   const find = (name: string) => topics.find((topic) => topic.name === name)
   const groups = Object.entries(commits).map(([groupId, own]) => ({
@@ -62,6 +64,7 @@ const stateWith = (
     topicByName: find,
     groups: () => groups,
     shares,
+    snapshots: { taken: snapshots },
     configsOf: () => new Map()
   }
 }
@@ -382,6 +385,21 @@ describe("the topics in the status", () => {
       }
     })
     assert.isNull(topicsCollector.withoutConfigs(status).topics.shown[0].retention)
+  })
+
+  it("name the snapshots that keep their records, and say how to delete them", () => {
+    const topics = [topicOf("kept", 1), topicOf("other", 1)]
+    const snapshots = [
+      { name: "nightly", takenAtMs: 0, expiresAtMs: 1, topics: [{ topicId: "kept", endOffsets: [1] }] }
+    ]
+    const status = statusOf(
+      {},
+      { state: stateWith({}, { topics, snapshots }), collector: Effect.runSync(snapshotsSection.start) }
+    )
+    const [kept, other] = topicsView.view(status)[0].rows.shown.map(({ details }) => JSON.stringify(details()))
+    for (const text of [kept, statusText(status)])
+      assert.match(text, /past their retention.*cannot be deleted.*`meridian snapshot delete nightly`/)
+    assert.notInclude(other, "snapshot")
   })
 
   it("are the busiest ones, with their largest partitions", () => {

@@ -149,7 +149,11 @@ describe("the status of a cluster", () => {
     const late = { kind: "silent", why: "no answer", forMs: 900 } as const
     assert.strictEqual(sequencerOf(late)[0], `${WEST}-1`)
     assert.deepStrictEqual(sequencerOf({ kind: "unknown" }).slice(0, 2), [`${WEST}-1`, "healthy"])
-    for (const answer of [{ ...late, forMs: 3_000 }, { kind: "gone", forMs: 0 } as const]) {
+    for (const answer of [
+      { ...late, forMs: 15_000 },
+      { ...late, forMs: 3_000, hasExited: true },
+      { kind: "gone", forMs: 0 } as const
+    ]) {
       assert.deepStrictEqual(sequencerOf(answer), [null, "unavailable", "the log has no sequencer"])
     }
   })

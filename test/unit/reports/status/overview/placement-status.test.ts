@@ -164,7 +164,7 @@ describe("the status of records that only one region has", () => {
     const status = placed({ topics: QUORUM, unmoved })
     assert.strictEqual(status.state, "healthy")
     assert.strictEqual(status.ifRegionLost[2].reads.why, "the older records of topic payments would be unavailable")
-    assert.strictEqual(headlineOf(status).lead, `Losing ${EUROPE} now would interrupt writes or reads.`)
+    assert.strictEqual(headlineOf(status).lead, `Losing ${EUROPE} now would leave some records unreadable.`)
   })
 
   it("names that topic while the region is down", () => {

@@ -1,6 +1,6 @@
 /** Every problem says what to do, and links to a heading of the manual as agents serve it. */
 import { assert, describe, it } from "vitest"
-import { NOTE_REMEDIES, RUNBOOKS } from "#reports/status/overview/remedies.ts"
+import { CHECK_BUCKETS, NOTE_REMEDIES, RUNBOOKS, withTopologyFile } from "#reports/status/overview/remedies.ts"
 import { readManual } from "../../../../../bin/agent/manual.ts"
 import { httpAddressOf } from "../../../../../bin/agent/ports.ts"
 import { statusText } from "../../../../../bin/commands/status/text.ts"
@@ -64,6 +64,15 @@ it("sends the operator to the cause of stopped writes", () => {
   const buckets = away(WEST).with(0, away(EAST)[0])
   assert.strictEqual(runbookOf({ buckets }), RUNBOOKS.bucket)
   assert.strictEqual(runbookOf({ buckets, database: { silentForMs: 0, fullWhy: "no space" } }), RUNBOOKS.database)
+})
+
+it("advice names the topology file of the agent, or none if its topology is in the environment", () => {
+  const commandWith = (file) => withTopologyFile({ advice: CHECK_BUCKETS }, file).advice.split("`")[1]
+  assert.strictEqual(
+    commandWith("/etc/my $& cluster.yaml"),
+    "meridian buckets check --config '/etc/my $& cluster.yaml'"
+  )
+  assert.strictEqual(commandWith(undefined), "meridian buckets check")
 })
 
 it("gives a note the remedy of its subject, and accepts the notes of other versions", () => {
