@@ -26,7 +26,7 @@ import { Tracing } from "#core/telemetry/tracing.ts"
 import { type OldAgentsRunning } from "#core/log/migrate/migration.ts"
 import { type NameTaken } from "#regions/agent-name.ts"
 import * as Membership from "#regions/membership.ts"
-import { needsHttps, needsHttpTls } from "#regions/topology/exposure.ts"
+import { needsHttps, needsHttpTls, showsClientsWithoutToken } from "#regions/topology/exposure.ts"
 import { formDigest } from "#regions/topology/form.ts"
 import { ignoredAcls, topologyWarnings } from "#regions/topology/warnings.ts"
 import { type Topology } from "#regions/topology/topology.ts"
@@ -63,7 +63,6 @@ import {
   httpListenHost,
   peerListenHost
 } from "./ports.ts"
-import { showsClientsWithoutToken } from "#regions/topology/exposure.ts"
 import { observeCost } from "#reports/cost/metrics.ts"
 import { QuorumStatus } from "#replication/quorum/quorum.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
