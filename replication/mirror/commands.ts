@@ -29,7 +29,7 @@ import { type ConfigResource } from "#core/log/format/resource.ts"
 import { foreignReadProblem, isForeignTopic } from "#core/model/topic-placement.ts"
 import { type PartitionState, type TopicState } from "#core/log/state/log-state.ts"
 import { endFeedRefusals } from "./ownership/abandoned-copies.ts"
-import { acceptedAclsProblem } from "./differences/compare-acls.ts"
+import { acceptedNamesProblem } from "./differences/difference.ts"
 import { collectFedGroups, collectReports } from "./status/collected-reports.ts"
 import { noteFormerSource } from "./forward/shared-ids.ts"
 import { findSwitched } from "./forward/switched-producers.ts"
@@ -165,7 +165,7 @@ const apply: Act<"apply", Cluster> = Effect.fnUntraced(function* (cluster, args)
     documentPlacementProblem(cluster, document) ??
     renamedPinProblem(log.state, document) ??
     retiredNamesProblem(log.state, document.name) ??
-    acceptedAclsProblem(log.state, document) ??
+    acceptedNamesProblem(log.state, document.accept) ??
     schemasProblem(cluster, document)
   if (problem !== undefined) return yield* invalid(problem)
   yield* requireSettings(cluster, document)

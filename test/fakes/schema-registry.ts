@@ -28,6 +28,10 @@ export class FakeRegistry {
   readonly requests: Array<string> = []
   /** Zero stands for a registry that ignores `offset` and `limit`. */
   pageSize = 0
+  /** A registry that ignores `offset` may also cut its lists. */
+  listedMax = Number.POSITIVE_INFINITY
+  /** Returns the error code for a version that the registry cannot import. */
+  rejects: (version: Version) => number | undefined = () => undefined
   latencyMs = 0
   /** Rewrites the text of a stored schema. */
   format = (schema: string): string => schema
@@ -67,12 +71,17 @@ export class FakeRegistry {
     if (kind === "mode") return this.#changeMode(method, subject, fields.mode, query.has("force"))
     const visible = this.versions.filter(({ isDeleted }) => withDeleted || !isDeleted)
     const paged = (items: ReadonlyArray<unknown>) =>
-      ok(this.pageSize === 0 ? items : items.slice(Number(query.get("offset"))).slice(0, this.pageSize))
+      ok(
+        this.pageSize === 0
+          ? items.slice(0, this.listedMax)
+          : items.slice(Number(query.get("offset"))).slice(0, this.pageSize)
+      )
     if (kind === "schemas") {
       const uses = visible.filter(({ id }) => id === Number(rest[0]))
       return uses.length === 0 ? refusal(40403) : ok(uses)
     }
-    if (subject === "") return paged([...new Set(visible.map((each) => each.subject))].toSorted())
+    const isListed = (name: string) => !name.startsWith(":.") || query.get("subjectPrefix") === ":*:"
+    if (subject === "") return paged([...new Set(visible.map((each) => each.subject))].filter(isListed).toSorted())
     if (method === "POST" && rest.length === 1) return this.#import({ ...fields, subject })
     const own = this.#versionsOf(subject, withDeleted)
     if (rest.length === 1) return own.length === 0 ? refusal(40401) : paged(own.map(({ version }) => version))
@@ -112,6 +121,8 @@ export class FakeRegistry {
     const { subject, id, references } = given
     const schema = this.format(given.schema)
     if (this.modes.get(subject) !== "IMPORT") return refusal(42205)
+    const code = this.rejects(given)
+    if (code !== undefined) return refusal(code)
     if (references?.some((reference) => !this.versions.some(isAt(reference)))) return refusal(42201)
     if (this.versions.some((each) => each.id === id && each.schema !== schema)) return refusal(42205)
     if (this.#versionsOf(subject, false).some((each) => each.id === id)) return ok({ id })

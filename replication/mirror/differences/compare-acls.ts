@@ -50,11 +50,3 @@ const problemOf = (
   const description = missingFeatureText(SUBNET_ACLS_FORMAT, aclFor(host))
   return { subject: "subnet", description, fix: "finish the upgrade" }
 }
-
-/** An older agent would ignore a mirror that accepts a difference of ACLs, because it does not know the name. */
-export const acceptedAclsProblem = (state: Level, { accept = [] }: MirrorDocument): string | undefined => {
-  const name = accept.find((each) => each.startsWith("acl/"))
-  return name === undefined || hasFeature(state, SUBNET_ACLS_FORMAT)
-    ? undefined
-    : missingFeatureText(SUBNET_ACLS_FORMAT, `accepting ${truncate(name)}`)
-}

@@ -1,4 +1,6 @@
 /** Names the differences from a mirror's source, and decides which of them block a promotion [pure]. */
+import { hasFeature, missingFeatureText } from "#core/log/format/format-level.ts"
+import { type LogState } from "#core/log/state/log-state.ts"
 import { memoized } from "#core/model/collections/memoized.ts"
 import { truncate } from "#core/model/text/user-text.ts"
 import { mirrorLimits } from "../limits.ts"
@@ -6,7 +8,20 @@ import { namesText } from "../mirrored-topic.ts"
 import { type Difference } from "./difference-document.ts"
 
 /** Mirror files contain the names, so they must not change. */
-const KINDS = ["broker", "topic", "group", "quota", "acl", "feature", "not-compared"] as const
+const KINDS = ["broker", "topic", "group", "quota", "acl", "feature", "schema", "not-compared"] as const
+
+/** An older agent would ignore a mirror that accepts a difference of these kinds, because it does not know the name. */
+const NEW_KINDS_FORMAT = { level: 8, names: /^(acl|schema)\// }
+
+export const acceptedNamesProblem = (
+  state: Pick<LogState, "formatLevel">,
+  accepted: ReadonlyArray<string> = []
+): string | undefined => {
+  const name = accepted.find((each) => NEW_KINDS_FORMAT.names.test(each))
+  return name === undefined || hasFeature(state, NEW_KINDS_FORMAT)
+    ? undefined
+    : missingFeatureText(NEW_KINDS_FORMAT, `accepting ${truncate(name)}`)
+}
 
 export const isDifferenceName = (name: string): boolean =>
   KINDS.some((kind) => name.startsWith(`${kind}/`)) && !/\/\*?$|\.\*$/.test(name)
@@ -21,30 +36,30 @@ export interface Occurrence {
   readonly topics?: ReadonlyArray<string> | undefined
 }
 
+export const differenceNameOf = ({ kind, subject }: Pick<Occurrence, "kind" | "subject">): string =>
+  `${kind}/${truncate(subject)}`
+
 /** Merges the occurrences by name. The differences that are not accepted come first. */
 export const differencesOf = (
   occurrences: ReadonlyArray<Occurrence>,
   accepted: ReadonlyArray<string> = []
 ): ReadonlyArray<Difference> =>
-  Array.from(
-    Map.groupBy(occurrences, ({ kind, subject }) => `${kind}/${truncate(subject)}`),
-    ([name, some]): Difference => {
-      const distinct = (field: "topics" | "description" | "affected" | "fix") => [
-        ...new Set(some.flatMap((each) => each[field] ?? []))
-      ]
-      const topics = distinct("topics")
-      const isOfSome = some.every((each) => each.topics) && topics.length <= mirrorLimits.mirrorDifferenceTopicsMax
-      const shown = (texts: ReadonlyArray<string>) => texts.slice(0, mirrorLimits.mirrorNamesShown)
-      return {
-        name,
-        description: shown(distinct("description")).join("; "),
-        affected: namesText(distinct("affected")),
-        fixes: shown(distinct("fix")),
-        ...(isOfSome && { topics }),
-        isAccepted: accepted.includes(name)
-      }
+  Array.from(Map.groupBy(occurrences, differenceNameOf), ([name, some]): Difference => {
+    const distinct = (field: "topics" | "description" | "affected" | "fix") => [
+      ...new Set(some.flatMap((each) => each[field] ?? []))
+    ]
+    const topics = distinct("topics")
+    const isOfSome = some.every((each) => each.topics) && topics.length <= mirrorLimits.mirrorDifferenceTopicsMax
+    const shown = (texts: ReadonlyArray<string>) => texts.slice(0, mirrorLimits.mirrorNamesShown)
+    return {
+      name,
+      description: shown(distinct("description")).join("; "),
+      affected: namesText(distinct("affected")),
+      fixes: shown(distinct("fix")),
+      ...(isOfSome && { topics }),
+      isAccepted: accepted.includes(name)
     }
-  ).toSorted((left, right) => Number(left.isAccepted) - Number(right.isAccepted) || (left.name < right.name ? -1 : 1))
+  }).toSorted((left, right) => Number(left.isAccepted) - Number(right.isAccepted) || (left.name < right.name ? -1 : 1))
 
 export const concerning = (differences: ReadonlyArray<Difference>, topics: ReadonlyArray<{ readonly topic: string }>) =>
   differences.filter((each) => topics.some(({ topic }) => topicSetOf(each)?.has(topic) ?? true))

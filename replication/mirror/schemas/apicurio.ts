@@ -17,7 +17,7 @@ const LISTED_VERSIONS_MAX = 500
 /** Returns `registry` unchanged unless the client's URL is that of Apicurio. */
 export const adaptToApicurio = (registry: Registry, client: RegistryClient): Registry => {
   if (!COMPATIBLE_API.test(client.url)) return registry
-  const { query, change, error } = client
+  const { query, change, error, refusal } = client
   const api = client.url.replace(COMPATIBLE_API, "/apis/registry/v3")
   const artifacts = `${api}/groups/default/artifacts`
   const createVersion = (stored: Version, version: number): Call<unknown> => {
@@ -44,9 +44,10 @@ export const adaptToApicurio = (registry: Registry, client: RegistryClient): Reg
   }
   return {
     ...registry,
+    fillsGaps: true,
     listVersions: (subject, kind) =>
       Effect.tap(registry.listVersions(subject, kind), ({ size }) =>
-        size < LISTED_VERSIONS_MAX ? Effect.void : error(`cannot list all versions of ${subjectText(subject)}`)
+        size < LISTED_VERSIONS_MAX ? Effect.void : refusal(`cannot list all versions of ${subjectText(subject)}`)
       ),
     // The compatible API hides the versions of a subject that has only deleted ones.
     readVersion: Effect.fnUntraced(function* ({ subject, version }) {
@@ -64,7 +65,7 @@ export const adaptToApicurio = (registry: Registry, client: RegistryClient): Reg
       const { subject, version, id } = stored
       const last = Math.max(0, ...(yield* registry.listVersions(subject, "all")))
       if (last >= version) return
-      if (version >= LISTED_VERSIONS_MAX) return yield* error("could not list so many versions")
+      if (version >= LISTED_VERSIONS_MAX) return yield* refusal("could not list so many versions")
       const readContent = client.send({ method: "GET", url: `${api}/ids/contentIds/${id}` })
       const content = yield* Effect.catchIf(readContent, hasStatus(404), () =>
         Effect.andThen(importContent(client, api, stored), readContent)

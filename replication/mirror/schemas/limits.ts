@@ -9,6 +9,9 @@ export const schemaLimits = {
   schemaPassMsMax: 3_600_000,
   /** The most subjects in a registry, versions in a pass, and references in a pass. */
   schemaItemsMax: 100_000,
+  /** The check of a source's lists crosses this many ids to reach the next one in use, and looks up this many in all. */
+  schemaIdGapMax: 10,
+  schemaCheckedIdsMax: 500_000,
   schemaSubjectLengthMax: 1_024,
   schemaSubjectsAtOnce: 4,
   schemaRequestMs: 15_000,

@@ -38,7 +38,9 @@ export const RegistryHttp = Context.Reference<ConnectRegistry>("meridian/replica
 /** `status` is that of the response with which a registry has rejected a request. */
 export class RegistryError extends Schema.TaggedError<RegistryError>()("RegistryError", {
   message: Schema.String,
-  status: Schema.optional(Schema.Int)
+  status: Schema.optional(Schema.Int),
+  /** Whether the cause may be the subject or the version of the request, so that others can still succeed. */
+  isRefusal: Schema.optional(Schema.Boolean)
 }) {}
 
 export type Call<A> = Effect.Effect<A, RegistryError>
@@ -51,7 +53,12 @@ export interface RegistryClient {
   readonly query: <A>(schema: Schema.Decoder<A>, url: string, body?: object) => Call<A | undefined>
   readonly change: (method: RegistryRequest["method"], url: string, body?: object) => Call<unknown>
   readonly error: (what: string) => RegistryError
+  /** Returns an error that concerns only one subject or version. */
+  readonly refusal: (what: string) => RegistryError
 }
+
+/** A registry also responds with 500 if one schema causes an exception. */
+const REFUSALS = new Set<number | undefined>([400, 403, 404, 409, 413, 422, 500])
 
 /** `allowed` is the setting `mirror.allowed.secrets`. */
 export const openClient = Effect.fnUntraced(function* (
@@ -65,8 +72,8 @@ export const openClient = Effect.fnUntraced(function* (
     forbidden === undefined ? connect(access) : Effect.fail(forbidden),
     (problem) => new RegistryError({ message: `schemas.${side}.${problem}` })
   )
-  const error = (what: string, status?: number): RegistryError =>
-    new RegistryError({ message: `the ${side} registry ${what}`, status })
+  const error = (what: string, status?: number, isRefusal = REFUSALS.has(status)): RegistryError =>
+    new RegistryError({ message: `the ${side} registry ${what}`, status, isRefusal })
   const send: RegistryClient["send"] = (request) =>
     sendWithRetries(http, request).pipe(
       Effect.mapError((why) => error(`did not respond to ${requestText(request)}: ${why}`)),
@@ -80,6 +87,7 @@ export const openClient = Effect.fnUntraced(function* (
     url: baseUrlOf(access),
     send,
     error,
+    refusal: (what) => error(what, undefined, true),
     change: (method, url, body) => send(jsonRequest(method, url, body)),
     query: (schema, url, body) => {
       const request = jsonRequest(body === undefined ? "GET" : "POST", url, body)
@@ -97,6 +105,8 @@ export const hasStatus =
   (...statuses: ReadonlyArray<number | undefined>) =>
   ({ status }: RegistryError): boolean =>
     statuses.includes(status)
+
+export const isRefusal = (error: RegistryError): boolean => error.isRefusal === true
 
 export const subjectText = (subject: string): string => `subject ${truncate(subject)}`
 

@@ -19,14 +19,21 @@ export const Content = Schema.Struct({
 export type Content = typeof Content.Type
 
 const Identified = Schema.Struct({ id: Schema.Natural })
-const Stored = Schema.Struct({ ...Identified.fields, ...Content.fields })
+const Stored = Schema.Struct({ ...Identified.fields, ...Content.fields, guid: nullable(Schema.String) })
 export type Version = typeof Stored.Type & Place
 
 const Config = Schema.Record(Schema.String, Schema.Unknown)
 const Mode = Schema.Struct({ mode: Schema.String })
 
+const IMPORT_ADVICE =
+  "which keeps the ids: set mode.mutability=true in Confluent's registry, or upgrade the target, such as Karapace to 6.2.4"
+
 /** Every read includes what is soft-deleted, except `listVersions` with `live`, and `isLive`. */
 export interface Registry {
+  /** Whether an import also takes the unused numbers before its version, so that they can no longer be imported. */
+  readonly fillsGaps: boolean
+  /** Whether a list has ended without an empty or a shorter page, so that it may be incomplete (list-check.ts). */
+  readonly hasIgnoredOffset: () => boolean
   readonly listSubjects: Call<ReadonlySet<string>>
   readonly listVersions: (subject: string, kind: "all" | "live") => Call<ReadonlySet<number>>
   readonly readVersion: (place: Place) => Call<Version | undefined>
@@ -51,7 +58,9 @@ export const makeRegistry = (client: RegistryClient): Registry => {
     subject === undefined ? `${url}/${kind}` : `${url}/${kind}/${encodeURIComponent(subject)}`
   const versionsUrlOf = (subject: string): string => `${urlOf("subjects", subject)}/versions`
   const versionUrlOf = ({ subject, version }: Place): string => `${versionsUrlOf(subject)}/${version}`
-  const [listNames, listNumbers] = [makeLister(client, Subject), makeLister(client, Schema.Natural)]
+  let hasIgnoredOffset = false
+  const onRepeat = (): void => void (hasIgnoredOffset = true)
+  const [listNames, listNumbers] = [makeLister(client, Subject, onRepeat), makeLister(client, Schema.Natural, onRepeat)]
   const required = <A>(found: A | undefined): Call<A> =>
     found === undefined
       ? client.error("does not have the API of a schema registry: check its url")
@@ -68,7 +77,13 @@ export const makeRegistry = (client: RegistryClient): Registry => {
   const readMode = (subject: string) => Effect.map(query(Mode, urlOf("mode", subject)), (found) => found?.mode)
   const remove = (what: string) => Effect.catchIf(change("DELETE", what), hasStatus(404), () => Effect.void)
   return {
-    listSubjects: Effect.flatMap(listNames(`${url}/subjects?deleted=true`), required),
+    fillsGaps: false,
+    hasIgnoredOffset: () => hasIgnoredOffset,
+    // The prefix selects all contexts. A registry without contexts ignores it, or finds no subject that starts with it.
+    listSubjects: Effect.gen(function* () {
+      const names = yield* Effect.flatMap(listNames(`${url}/subjects?deleted=true`), required)
+      return names.union(new Set(yield* listNames(`${url}/subjects?deleted=true&subjectPrefix=%3A*%3A`)))
+    }),
     listVersions: (subject, kind) =>
       Effect.map(listNumbers(`${versionsUrlOf(subject)}?deleted=${kind === "all"}`), (all) => new Set(all)),
     readVersion,
@@ -88,13 +103,17 @@ export const makeRegistry = (client: RegistryClient): Registry => {
     }),
     softDelete: (place) => remove(versionUrlOf(place)),
     // Only the subject is in IMPORT mode, and only briefly, so the target stays usable however the mirror ends.
-    importVersion: Effect.fnUntraced(function* ({ subject, ...stored }) {
+    importVersion: Effect.fnUntraced(function* ({ subject, guid: _guid, ...stored }) {
       const modeUrl = urlOf("mode", subject)
       if ((yield* readMode(subject))?.startsWith("READONLY"))
-        return yield* client.error(`has ${subjectText(subject)} in a read-only mode`)
+        return yield* client.refusal(`has ${subjectText(subject)} in a read-only mode`)
       const register = Effect.gen(function* () {
         // Without `force`, Confluent's registry would permanently delete the subject's soft-deleted versions.
-        yield* change("PUT", `${modeUrl}?force=true`, { mode: "IMPORT" })
+        yield* Effect.catchIf(
+          change("PUT", `${modeUrl}?force=true`, { mode: "IMPORT" }),
+          hasStatus(404, 405, 422, 501),
+          ({ status }) => client.error(`does not allow the mode IMPORT (HTTP ${status}), ${IMPORT_ADVICE}`)
+        )
         // An import replaces an existing version. The mode keeps producers from adding one after this check.
         if ((yield* readVersion({ subject, version: stored.version })) !== undefined) return
         yield* change("POST", versionsUrlOf(subject), stored)
@@ -114,10 +133,11 @@ export const levelOf = (config: Readonly<Record<string, unknown>>): unknown => c
 /**
  * Returns a function that reads all pages of a list, or returns undefined for the status 404.
  *
- * A registry may lower the page size without notice, or ignore `offset`. A list therefore ends with a page that has
- * nothing new, or that is shorter than an earlier page of this kind of list.
+ * A registry may lower the page size without notice. A list is therefore complete only with an empty page, or if its
+ * first page is shorter than an earlier page of this kind of list. A page that only repeats items also ends the list, but
+ * proves nothing, and causes a call of `onRepeat`.
  */
-const makeLister = <A>({ query, error }: RegistryClient, item: Schema.Decoder<A>) => {
+const makeLister = <A>({ query, error }: RegistryClient, item: Schema.Decoder<A>, onRepeat: () => void) => {
   const { schemaItemsMax } = schemaLimits
   const Page = Schema.Array(item)
   let longest = 1
@@ -128,8 +148,12 @@ const makeLister = <A>({ query, error }: RegistryClient, item: Schema.Decoder<A>
       const page = yield* query(Page, `${url}&offset=${offset}&limit=${schemaItemsMax + 1}`)
       if (page === undefined && offset === 0) return undefined
       for (const each of page ?? []) items.add(each)
-      if (page === undefined || items.size === offset || page.length < longest) return items
-      longest = page.length
+      if (!page?.length || (offset === 0 && page.length < longest)) return items
+      if (items.size === offset) {
+        onRepeat()
+        return items
+      }
+      longest = Math.max(longest, page.length)
     }
     return yield* error(`lists more than ${schemaItemsMax} subjects or versions`)
   })

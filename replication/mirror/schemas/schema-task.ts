@@ -12,6 +12,8 @@ import { type ConfigResource } from "#core/log/format/resource.ts"
 import { type LogState } from "#core/log/state/log-state.ts"
 import { isoTime } from "#core/model/text/formatting.ts"
 import { mirrorResource } from "#core/log/features/ownership/reserved-names.ts"
+import { type Difference } from "../differences/difference-document.ts"
+import { mirrorLimits } from "../limits.ts"
 import { MirrorError } from "../mirror-error.ts"
 import { type OpenMirror } from "../mirror-services.ts"
 import { type Mirror as StoredMirror } from "../mirrors-in-log.ts"
@@ -20,7 +22,7 @@ import { isRunning, storeConfigsWhile } from "../precondition.ts"
 import { isFullyPromoted } from "../promotion/promoted-topics.ts"
 import { type ControlReport } from "../status/mirror-report.ts"
 import { adaptToApicurio } from "./apicurio.ts"
-import { copySchemas } from "./copy-pass.ts"
+import { type Copied, copySchemas } from "./copy-pass.ts"
 import { schemaLimits } from "./limits.ts"
 import { openClient } from "./registry-client.ts"
 import { makeRegistry } from "./registry.ts"
@@ -59,6 +61,31 @@ export const schemaStatusOf = (state: LogState, mirror: StoredMirror, control?: 
   return { state: "synced", lastPass: { ...last.copied, time: isoTime(last.atMs) } }
 }
 
+const differenceText = ({ name, description, affected, fixes, isAccepted }: Difference): string => {
+  const what = `${description}; this affects ${affected}`
+  if (isAccepted) return `${name} (accepted): ${what}`
+  return `${what}: ${[...fixes, `add ${JSON.stringify(name)} to \`accept\` in the mirror file`].join(", or ")}`
+}
+
+const shownLines = (lines: ReadonlyArray<string>): ReadonlyArray<string> => {
+  const others = lines.length - mirrorLimits.mirrorProblemsShown
+  const shown = [...lines.slice(0, mirrorLimits.mirrorProblemsShown), ...(others > 0 ? [`and ${others} more`] : [])]
+  return shown.map((line) => `schemas: ${line}`)
+}
+
+/** A pass has failed if it has a problem, or a difference that is not accepted. `problem` is what a promotion shows. */
+const outcomeOf = ({ problems, differences, warnings, ...copied }: Copied) => {
+  const { accepted = [], open = [] } = Object.groupBy(differences, (each) => (each.isAccepted ? "accepted" : "open"))
+  const all = [...problems, ...open.map(differenceText)]
+  const others = all.length > 1 ? ` (\`meridian mirror status\` lists ${all.length - 1} more)` : ""
+  return {
+    copied,
+    problem: all.length === 0 ? undefined : `the schemas are not copied completely: ${all[0]}${others}`,
+    problems: shownLines(all),
+    warnings: shownLines([...accepted.map(differenceText), ...warnings])
+  }
+}
+
 export const makeSchemaTask = (mirror: Mirror, section: SchemasSection) => {
   const { log, document, settings } = mirror
   const { schemaPauseFactor, schemaPauseMsMin, schemaPauseMsMax, schemaPassMsMax } = schemaLimits
@@ -71,9 +98,12 @@ export const makeSchemaTask = (mirror: Mirror, section: SchemasSection) => {
     const wasPromoted = isFullyPromoted(log.state, document.name)
     if (log.state.configsOf(note).has("ended")) yield* writeNote(mirror, {})
     const [source, target] = [yield* open("source"), yield* open("target")]
-    const copied = yield* copySchemas({ source, target, exclude: section.exclude ?? [], isPromoted: wasPromoted })
-    if (wasPromoted && isFullyPromoted(log.state, document.name)) yield* writeNote(mirror, { ended: "true" })
-    return copied
+    const [exclude, accepted] = [section.exclude ?? [], document.accept ?? []]
+    const copied = yield* copySchemas({ source, target, exclude, accepted, isPromoted: wasPromoted })
+    const outcome = outcomeOf(copied)
+    if (outcome.problems.length === 0 && wasPromoted && isFullyPromoted(log.state, document.name))
+      yield* writeNote(mirror, { ended: "true" })
+    return outcome
   })
   const orElse = () => new MirrorError({ message: `a pass has not finished within ${schemaPassMsMax} ms` })
   return {
@@ -90,8 +120,8 @@ export const makeSchemaTask = (mirror: Mirror, section: SchemasSection) => {
         const problem = `the schemas are not copied: ${result.failure.message}`
         return { problems: [problem], observed: { schemas: { ...start, problem } } }
       }
-      const { warnings, ...copied } = result.success
-      return { warnings: warnings.map((each) => `schemas: ${each}`), observed: { schemas: { ...start, copied } } }
+      const { problems, warnings, copied, problem } = result.success
+      return { problems, warnings, observed: { schemas: { ...start, ...(problem ? { problem } : { copied }) } } }
     })
   }
 }

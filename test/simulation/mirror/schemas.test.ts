@@ -18,8 +18,8 @@ const setUp = () => {
   )
   m.write(m.topic("orders")[0]!, 1)
   source.add("orders-value", "first")
-  const apply = (host = "source") =>
-    m.apply({ schemas: { source: { url: `http://${host}` }, target: { url: "http://target" } } })
+  const apply = (host = "source", fields = {}) =>
+    m.apply({ ...fields, schemas: { source: { url: `http://${host}` }, target: { url: "http://target" } } })
   const promote = (flags: Partial<PromoteFlags> = {}) =>
     m.command((send) =>
       promoteTopics(send, {
@@ -101,4 +101,27 @@ it("waits for a pass that began after the request, and stops copying after one m
   m.untilStatus(/schemas: synced; 4 versions of 3 subjects/)
   m.ask("pause")
   assert.match(m.statusText(), /schemas: unknown.*problems.*it is unknown whether the schemas are copied/s)
+})
+
+it("lists each version that is not copied, and promotes and ends only once its loss is accepted", () => {
+  const { m, source, target, apply, promote } = setUp()
+  for (const subject of ["a", "b"]) source.add(subject, "bad")
+  target.rejects = ({ schema }) => (schema === "bad" ? 42201 : undefined)
+  apply()
+  m.untilCopied()
+  m.untilStatus(/schemas: failed.*problems.*add "schema\/a\/1" to `accept`.*add "schema\/b\/1" to `accept`/s)
+  const { exitCode, output } = promote()
+  assert.strictEqual(exitCode, 1)
+  assert.match(output, /not copied completely: subject a, version 1 .*lists 1 more/s)
+
+  const accept = ["schema/a/1", "schema/b/1"]
+  apply("source", { accept })
+  m.untilStatus(/schemas: synced; 1 version of 1 subject.*warnings.*schema\/a\/1 \(accepted\)/s)
+  source.add("c", "bad")
+  assert.include(promote({ withoutSource: true }).output, "orders is writable here")
+  m.untilStatus(/schemas: failed.*schema\/c\/1/s)
+  m.pass(10_000)
+  assert.throws(() => m.ask("delete"), /has not copied the last schemas/)
+  apply("source", { accept: [...accept, "schema/c/1"] })
+  m.untilStatus(/schemas: copied until the promotion/)
 })

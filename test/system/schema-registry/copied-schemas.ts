@@ -14,6 +14,7 @@ import { type Context, type SystemTest } from "../system-test.ts"
 import { stepDeadlineMs } from "./recipe.ts"
 
 const topic = "orders"
+const API_DOCUMENT = "shop-api"
 const recordOf = (name: string, ...fields: readonly object[]): string =>
   JSON.stringify({ type: "record", name, fields })
 const numberField = (name: string) => ({ name, type: "int", default: 0 })
@@ -99,6 +100,10 @@ async function register({ request }: Apicurio, subject: string, schema: string, 
 async function fillRegistry(registry: Apicurio): Promise<void> {
   const { request } = registry
   await register(registry, "scratch-old", recordOf("Old"))
+  // This artifact is no subject, but shifts the pages of the list, so the mirror checks the list by its ids.
+  const content = { content: '{"openapi":"3.0.2"}', contentType: "application/json" }
+  const artifact = { artifactId: API_DOCUMENT, artifactType: "OPENAPI", firstVersion: { content } }
+  await request("/../../registry/v3/groups/default/artifacts", artifact)
   await register(registry, "shop/customer", CUSTOMER)
   for (const subject of ["orders-key", "clicks-key"]) await register(registry, subject, '"string"')
   await register(registry, "events-value", 'syntax = "proto3";\n// A comment\nmessage Event { int32 id = 1; }', {
@@ -131,8 +136,8 @@ async function describeRegistry({ request }: Apicurio) {
   }
   const ids = new Map<number, unknown>()
   for (let id = 2; id <= 50; id++) {
-    const uses = await request<unknown[]>(`/schemas/ids/${id}/versions?deleted=true`).catch(() => [])
-    if (uses.length > 0) ids.set(id, await request(`/schemas/ids/${id}`))
+    const uses = await request<Array<{ subject: string }>>(`/schemas/ids/${id}/versions?deleted=true`).catch(() => [])
+    if (uses.some(({ subject }) => subject !== API_DOCUMENT)) ids.set(id, await request(`/schemas/ids/${id}`))
   }
   return { subjects, ids, config: await request("/config") }
 }

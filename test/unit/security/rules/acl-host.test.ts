@@ -5,7 +5,8 @@
 import { assert, it } from "vitest"
 import { aclProblem } from "#core/security/authorization/acl-store.ts"
 import { aclKey } from "#core/security/rules/acl-codes.ts"
-import { acceptedAclsProblem, compareAcls } from "#replication/mirror/differences/compare-acls.ts"
+import { compareAcls } from "#replication/mirror/differences/compare-acls.ts"
+import { acceptedNamesProblem } from "#replication/mirror/differences/difference.ts"
 import kafka from "../../../goldens/security/kafka-subnets.json" with { type: "json" }
 import { aclOf, authorizerOf } from "../../../samples/acls.ts"
 
@@ -44,6 +45,6 @@ it("reports a mirrored subnet until all agents apply it, and does not let that b
       state: { formatLevel }
     }).map(({ subject, topics }) => [subject, topics])
   assert.deepStrictEqual([subjectsAt(7), subjectsAt(8)], [[["subnet", ["old.orders"]]], []])
-  assert.include(acceptedAclsProblem({ formatLevel: 7 }, document), "needs format level 8")
-  assert.isUndefined(acceptedAclsProblem({ formatLevel: 8 }, document))
+  assert.include(acceptedNamesProblem({ formatLevel: 7 }, document.accept), "needs format level 8")
+  assert.isUndefined(acceptedNamesProblem({ formatLevel: 8 }, document.accept))
 })

@@ -16,6 +16,7 @@ import {
 import { makeRegistry } from "#replication/mirror/schemas/registry.ts"
 import { type Side } from "#replication/mirror/schemas/schemas-section.ts"
 import { connectFakes, FakeRegistry } from "../../../../fakes/schema-registry.ts"
+import { openOf, referenceTo } from "./two-registries.ts"
 
 const API = "/apis/ccompat/v7"
 const found = (text: string | undefined): RegistryResponse => ({
@@ -58,6 +59,7 @@ class FakeApicurio extends FakeRegistry {
     const schema = firstVersion.content.content
     const level = this.configs.get(artifactId) ?? this.configs.get("")
     if (schema === "incompatible" && !JSON.stringify(level).includes("NONE")) return { status: 409, text: "" }
+    if (schema === "invalid") return { status: 400, text: "" }
     if (this.isCleanupDue) this.contents.clear()
     this.isCleanupDue = false
     this.add(artifactId, schema, { id: this.contents.entries().find(([, text]) => text === schema)?.[0] ?? 99 })
@@ -67,15 +69,16 @@ class FakeApicurio extends FakeRegistry {
 
 const setUp = () => {
   const [source, target] = [new FakeApicurio(), new FakeApicurio()]
+  const accepted: Array<string> = []
   const open = (side: Side) =>
     Effect.map(openClient(side, { url: `http://${side}${API}` }, "env:SCHEMA_REGISTRY@source+target"), (client) =>
       adaptToApicurio(makeRegistry(client), client)
     )
   const copy = Effect.all({ source: open("source"), target: open("target") }).pipe(
-    Effect.flatMap((registries) => copySchemas({ ...registries, exclude: [], isPromoted: true })),
+    Effect.flatMap((registries) => copySchemas({ ...registries, exclude: [], accepted, isPromoted: true })),
     Effect.provideService(RegistryHttp, connectFakes({ source, target }))
   )
-  return { source, target, copy, problem: Effect.map(Effect.flip(copy), ({ message }) => message) }
+  return { source, target, accepted, copy, problem: Effect.map(Effect.flip(copy), ({ message }) => message) }
 }
 
 it.effect("keeps shared ids, gaps, incompatible versions and deleted subjects", () =>
@@ -108,11 +111,26 @@ it.effect("leaves no version under another id", () =>
 
 it.effect("refuses a subject whose versions Apicurio cannot list", () =>
   Effect.gen(function* () {
-    const { source, target, problem } = setUp()
+    const { source, target, copy } = setUp()
     source.add("a", "text", { version: 500 })
-    assert.match(yield* problem, /the target registry could not list so many versions/)
+    assert.match((yield* copy).differences[0]!.description, /the target registry could not list so many versions/)
     assert.isEmpty(target.versions)
     for (let count = 1; count < 500; count++) source.add("a", "text")
-    assert.match(yield* problem, /the source registry cannot list all versions of subject a/)
+    assert.match((yield* copy).problems.join(), /the source registry cannot list all versions of subject a/)
+  })
+)
+
+it.effect("gives the number of a rejected version to a later one only once its loss is accepted", () =>
+  Effect.gen(function* () {
+    const { source, target, accepted, copy } = setUp()
+    for (const schema of ["invalid", "later"]) source.add("a", schema)
+    source.add("b", "dependent", referenceTo("a", 1))
+    source.add("c", "other")
+    assert.deepStrictEqual(openOf(yield* copy), ["schema/a/1", "schema/a/2", "schema/b/1"])
+    assert.deepStrictEqual(target.describe(), ["c 1 4 other"])
+    accepted.push("schema/a/1")
+    // The target would resolve the reference to the copy that fills the gap.
+    for (const _ of ["first", "again"]) assert.deepStrictEqual(openOf(yield* copy), ["schema/b/1"])
+    assert.deepStrictEqual(target.describe(), ["a 1 2 later deleted", "a 2 2 later", "c 1 4 other"])
   })
 )

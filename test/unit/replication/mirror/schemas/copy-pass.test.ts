@@ -3,32 +3,9 @@
  * Method: two fake registries behind the HTTP port, and the test clock.
  */
 import { assert, describe, it } from "@effect/vitest"
-import { Clock, Effect, Fiber } from "effect"
-import { TestClock } from "effect/testing"
-import { copySchemas, type PassOptions } from "#replication/mirror/schemas/copy-pass.ts"
-import { openClient, RegistryHttp } from "#replication/mirror/schemas/registry-client.ts"
-import { makeRegistry } from "#replication/mirror/schemas/registry.ts"
-import { type Side } from "#replication/mirror/schemas/schemas-section.ts"
-import { connectFakes, FakeRegistry } from "../../../../fakes/schema-registry.ts"
+import { Clock, Effect } from "effect"
 import { withLimits } from "../../../../support/limits.ts"
-
-const setUp = () => {
-  const [source, target] = [new FakeRegistry(), new FakeRegistry()]
-  const open = (side: Side) =>
-    Effect.map(openClient(side, { url: `http://${side}` }, "env:SCHEMA_REGISTRY@source+target"), makeRegistry)
-  const copy = Effect.fnUntraced(
-    function* (options: Partial<PassOptions> = {}) {
-      const registries = { source: yield* open("source"), target: yield* open("target") }
-      const fiber = yield* Effect.forkChild(copySchemas({ ...registries, exclude: [], isPromoted: false, ...options }))
-      while (fiber.pollUnsafe() === undefined) yield* TestClock.adjust(1_000)
-      return yield* Fiber.join(fiber)
-    },
-    Effect.provideService(RegistryHttp, connectFakes({ source, target }))
-  )
-  return { source, target, copy, problem: Effect.map(Effect.flip(copy()), ({ message }) => message) }
-}
-
-const referenceTo = (subject: string, version: number) => ({ references: [{ name: subject, subject, version }] })
+import { referenceTo, setUp } from "./two-registries.ts"
 
 describe("a pass", () => {
   it.effect.each([0, 1, 2, 3])("copies ids, numbers, deletions and levels from pages of %d", (pageSize) =>
@@ -47,7 +24,7 @@ describe("a pass", () => {
       source.configs.set("", { compatibilityLevel: "FULL" }).set("z", { compatibilityLevel: "NONE" })
       target.configs.set("m", { compatibilityLevel: "FORWARD" })
 
-      assert.deepStrictEqual(yield* copy(), { subjects: 6, versions: 8, warnings: [] })
+      assert.deepStrictEqual(yield* copy(), { subjects: 6, versions: 8, problems: [], differences: [], warnings: [] })
       assert.deepStrictEqual(target.describe(), source.describe())
       assert.deepStrictEqual(target.configs, source.configs)
       assert.isEmpty(target.modes)
@@ -107,17 +84,13 @@ describe("a pass", () => {
     Effect.gen(function* () {
       const { source, target, copy } = setUp()
       target.format = (schema) => schema.toUpperCase()
-      source.add("a", "text", { ruleSet: { domainRules: [] } })
+      source.add("a", "text")
       source.add("b", "text")
       source.configs.set("a", { compatibilityLevel: "BACKWARD", normalize: true })
       target.add("a", "TEXT", { isDeleted: true })
       assert.sameMembers(
         [...(yield* copy()).warnings],
-        [
-          "subject a: the target has not stored its metadata or rules",
-          "subject a, version 1: it is deleted only in the target",
-          "subject a: the config normalize is not copied"
-        ]
+        ["subject a, version 1: it is deleted only in the target", "subject a: the config normalize is not copied"]
       )
       assert.deepStrictEqual(target.describe(), ["a 1 1 TEXT deleted", "b 1 1 TEXT"])
     })
@@ -128,7 +101,7 @@ describe("a pass", () => {
       const { source, target, copy, problem } = setUp()
       source.add("a", "text")
       target.modes.set("a", "READONLY")
-      assert.match(yield* problem, /subject a in a read-only mode/)
+      assert.match((yield* copy()).differences[0]!.description, /subject a in a read-only mode/)
       target.modes.clear()
       target.intercept = (request) => (request.startsWith("POST") ? "ECONNRESET" : undefined)
       assert.match(yield* problem, /ECONNRESET/)
@@ -155,11 +128,23 @@ describe("a pass", () => {
     })
   )
 
-  it.effect.each([":.team:a", "..", ""])("refuses the subject %j", (subject) =>
+  it.effect.each([":.team:a", "..", ""])("reports the subject %j, and copies the others", (subject) =>
     Effect.gen(function* () {
-      const { source, problem } = setUp()
+      const { source, target, copy } = setUp()
+      source.add("a", "copied")
       source.add(subject, "text")
-      assert.match(yield* problem, /add it to schemas\.exclude/)
+      assert.match((yield* copy()).problems.join(), /add it to schemas\.exclude/)
+      assert.deepStrictEqual(target.describe(), ["a 1 1 copied"])
+      assert.isEmpty((yield* copy({ exclude: [subject] })).problems)
+    })
+  )
+
+  it.effect.each([405, 422])("names the cause if the target rejects the mode IMPORT with %d", (status) =>
+    Effect.gen(function* () {
+      const { source, target, problem } = setUp()
+      source.add("a", "text")
+      target.intercept = (request) => (request === "PUT /mode/a" ? { status, text: "" } : undefined)
+      assert.match(yield* problem, /the target registry does not allow the mode IMPORT .*Karapace to 6\.2\.4/)
     })
   )
 
