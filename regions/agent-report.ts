@@ -88,7 +88,8 @@ const FailoverReport = Schema.Struct({
   promotionMs: Schema.NullOr(Count),
   standbysNeeded: Schema.NullOr(Count),
   standbyRegions: Schema.Array(Schema.String),
-  reachedRegions: Schema.Array(Schema.String)
+  reachedRegions: Schema.Array(Schema.String),
+  patroniVersion: Schema.optionalKey(Schema.NullOr(Schema.String))
 })
 
 export const AgentReport = Schema.Struct({

@@ -32,15 +32,18 @@ export interface PostgresFailover {
   readonly standbyRegions: ReadonlyArray<string>
   /** The regions in which the agent reaches a server. */
   readonly reachedRegions: ReadonlyArray<string>
+  /** The setting `meridian.patroni_version`, or null if it is not a version. It is absent without Patroni. */
+  readonly patroniVersion?: string | null
 }
 
 /**
  * The largest loss that a committed row is known to survive (backends/metadata/postgres/durability-rule.ts). It is
  * `unknown` if the configuration could not be read recently. `why` explains why it is not `region`, and names the fix.
+ * With `mayPass`, the state can end without a change by the operator.
  */
 export type ServerDurability = { readonly kind: "postgres" | "cockroachdb"; readonly failover?: PostgresFailover } & (
   | { readonly survives: "region" }
-  | { readonly survives: "server" | "nothing" | "unknown"; readonly why: string }
+  | { readonly survives: "server" | "nothing" | "unknown"; readonly why: string; readonly mayPass?: true }
 )
 
 /** A `local` database is SQLite, or in memory. */

@@ -4,6 +4,7 @@
  */
 import { assert, it } from "@effect/vitest"
 import { Effect } from "effect"
+import pg from "pg"
 import * as postgres from "#backends/metadata/postgres/store.ts"
 import { prospectWithout } from "#reports/status/overview/region-loss.ts"
 import { writesText } from "#reports/status/overview/forecast-words.ts"
@@ -30,7 +31,7 @@ const HEALTHY = {
 }
 const SHORT = "writes continue with at most a short pause"
 
-it.live("the forecast follows the failover setting, and the loss of a standby", () =>
+it.live("the forecast follows the failover setting, Patroni's version, and the loss of a standby", () =>
   Effect.gen(function* () {
     const east = yield* startOwnServer({ settings: { "meridian.region": "east" } })
     const ask = (...statements: ReadonlyArray<string>) => Effect.promise(() => sql(east.url(), ...statements))
@@ -40,7 +41,11 @@ it.live("the forecast follows the failover setting, and the loss of a standby", 
     const [west, north] = [yield* startStandby("west"), yield* startStandby("north")]
     // Before PostgreSQL 17, ALTER SYSTEM accepts only a custom setting that the session knows.
     const set = (name: string, value: string) =>
-      ask("SET meridian.failover_seconds = ''", `ALTER SYSTEM SET ${name} = '${value}'`, "SELECT pg_reload_conf()")
+      ask(
+        `SET ${name.startsWith("meridian.") ? name : "meridian.other"} = ''`,
+        `ALTER SYSTEM SET ${name} = '${value}'`,
+        "SELECT pg_reload_conf()"
+      )
     yield* set("synchronous_standby_names", 'ANY 1 ("db-north","db-west")')
 
     yield* withLimits({ postgresStandbyReadMs: 20 })
@@ -58,6 +63,16 @@ it.live("the forecast follows the failover setting, and the loss of a standby", 
     yield* untilForecast("writes may stop: nothing is known to promote", SHORT, SHORT)
     yield* set("meridian.failover_seconds", "20")
     yield* untilForecast("writes continue after about 20 s", SHORT, SHORT)
+
+    const untilPatroni = (version: string | null | undefined) =>
+      untilEffect(`Patroni's version is ${version}`, () => durability().failover?.patroniVersion === version)
+    yield* untilPatroni(undefined)
+    const patroni = new pg.Client({ connectionString: east.url(), application_name: "Patroni heartbeat" })
+    yield* Effect.promise(() => patroni.connect())
+    yield* untilPatroni(null)
+    yield* set("meridian.patroni_version", "4.0.7")
+    yield* untilPatroni("4.0.7")
+    yield* Effect.promise(() => patroni.end())
 
     north.signalAll("SIGSTOP")
     yield* untilForecast("no PostgreSQL server in north", "no PostgreSQL server in north", SHORT).pipe(

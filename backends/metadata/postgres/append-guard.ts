@@ -13,12 +13,13 @@ import { type PostgresServers } from "./servers.ts"
 import { readReplication } from "./statements.ts"
 
 type ReplicationRow = Record<"waitsFor" | "connected" | "setup", string> &
-  Record<"region" | "failoverSeconds", string | null>
+  Record<"region" | "failoverSeconds" | "patroniVersion", string | null> &
+  Record<"hasPatroni" | "isStandby", boolean>
 
 export const queryReplication = async (
   run: Run,
   servers: PostgresServers
-): Promise<Replication & Pick<ReplicationRow, "setup" | "failoverSeconds">> => {
+): Promise<Replication & Pick<ReplicationRow, "setup" | "failoverSeconds" | "patroniVersion">> => {
   const row = rowsOf<ReplicationRow>(await run(readReplication))[0]!
   return { ...row, connected: JSON.parse(row.connected), region: row.region ?? servers.primaryRegion }
 }

@@ -9,7 +9,9 @@
  *     ANY 1 (us-east-1-b, us-west-2)     does not, because the first standby alone can confirm a commit
  *     ANY 1 (node2, node3)               does only if the operator states that all standbys are remote
  *
- * Invariant: a standby that is down never worsens the verdict, because commits then wait for it or for another one.
+ * Invariants:
+ * - A standby that is down never worsens the verdict, because commits then wait for it or for another one.
+ * - No message offers to give up the requirement for a state that may pass by itself.
  */
 import { settingAdvice } from "#core/model/text/setting-advice.ts"
 import { type DatabaseServer } from "#core/ports/database-servers.ts"
@@ -31,14 +33,20 @@ export interface Replication {
   readonly connected: ReadonlyArray<string>
   /** The primary's region, if it is known. */
   readonly region: string | undefined
+  /** Whether Patroni has a session on the server. */
+  readonly hasPatroni: boolean
+  /** An open connection, or a pooler, can lead to a primary that has been demoted. */
+  readonly isStandby: boolean
 }
 
 /** Returns why agents must not write to the database, with the fix, or undefined if they may. */
-export const refusalOf = (durability: ServerDurability, { isRequired }: DurabilityPolicy): string | undefined =>
-  !isRequired || durability.survives === "region"
-    ? undefined
-    : `it is not known to survive the loss of a region, because ${durability.why}. ` +
-      `To accept that such a loss can lose acknowledged writes, ${settingAdvice("metadata.standby.required", false)}`
+export const refusalOf = (durability: ServerDurability, { isRequired }: DurabilityPolicy): string | undefined => {
+  if (!isRequired || durability.survives === "region") return undefined
+  const reason = `it is not known to survive the loss of a region, because ${durability.why}`
+  return durability.survives === "unknown" || durability.mayPass === true
+    ? reason
+    : `${reason}. To accept that such a loss can lose acknowledged writes, ${settingAdvice("metadata.standby.required", false)}`
+}
 
 export const goalDurability = (
   goal: DatabaseRegions["goal"] | undefined,
@@ -55,15 +63,23 @@ export const goalDurability = (
 export const standbyDurability = (replication: Replication, policy: DurabilityPolicy): ServerDurability => {
   const kind = "postgres"
   const { needed, names } = parseStandbyNames(replication.waitsFor)
-  if (names.length === 0) {
-    const why =
-      "PostgreSQL has no synchronous standby: add one in another region, and list it in synchronous_standby_names"
-    return { kind, survives: "nothing", why }
-  }
-  const doubts = candidatesOf(names, replication.connected).flatMap(
-    (name) => doubtAbout(name, replication.region, policy) ?? []
-  )
-  return doubts.length < needed ? { kind, survives: "region" } : { kind, survives: "server", why: doubts[0]! }
+  if (names.length === 0) return { kind, survives: "nothing", ...withoutStandbys(replication) }
+  const candidates = candidatesOf(names, replication.connected)
+  const standbys = candidates.filter((name) => name !== BACKUP_NAME)
+  const doubts = standbys.flatMap((name) => doubtAbout(name, replication.region, policy) ?? [])
+  if (doubts.length >= needed) return { kind, survives: "server", why: doubts[0]! }
+  const backups = candidates.length - standbys.length
+  return doubts.length + backups < needed
+    ? { kind, survives: "region" }
+    : { kind, survives: "server", why: BACKUP_DOUBT, mayPass: true }
+}
+
+const withoutStandbys = ({ isStandby, hasPatroni }: Replication): { why: string; mayPass?: true } => {
+  const fact = "PostgreSQL has no synchronous standby"
+  if (isStandby) return { why: "the PostgreSQL server is no longer the primary: wait for the failover", mayPass: true }
+  if (!hasPatroni) return { why: `${fact}: add one in another region, and list it in synchronous_standby_names` }
+  const fix = "wait until Patroni has listed one, or, if that does not happen, set its synchronous_mode to quorum"
+  return { why: `${fact}: ${fix}, and synchronous_mode_strict to true`, mayPass: true }
 }
 
 /**
@@ -71,14 +87,15 @@ export const standbyDurability = (replication: Replication, policy: DurabilityPo
  * because Patroni lists every standby that it could promote by name.
  */
 export const failoverOf = (
-  replication: Replication & { readonly failoverSeconds: string | null },
+  replication: Replication & Readonly<Record<"failoverSeconds" | "patroniVersion", string | null>>,
   servers: ReadonlyArray<Pick<DatabaseServer, "region" | "state">>,
   policy: DurabilityPolicy
 ): PostgresFailover => {
-  const { waitsFor, connected, region: primary, failoverSeconds } = replication
+  const { waitsFor, connected, region: primary, failoverSeconds, hasPatroni } = replication
   const { needed, names } = parseStandbyNames(waitsFor)
   const isQuorum = /^\s*any\s+\d/i.test(waitsFor) && standbyDurability(replication, policy).survives === "region"
   const listed = connected.filter((name) => names.includes(name.toLowerCase()))
+  const [version = null] = /^\d{1,4}(?:\.\d{1,4}){0,3}$/.exec(replication.patroniVersion ?? "") ?? []
   const reached = servers.filter(({ state }) => state === "primary" || state === "standby")
   return {
     primaryRegion: primary ?? null,
@@ -86,7 +103,8 @@ export const failoverOf = (
     promotionMs: /^[1-9]\d{0,4}$/.test(failoverSeconds ?? "") ? Number(failoverSeconds) * 1_000 : null,
     standbysNeeded: isQuorum ? needed : null,
     standbyRegions: listed.flatMap((name) => regionOf(name, primary, policy) ?? []),
-    reachedRegions: [...new Set(reached.flatMap(({ region }) => region ?? []))]
+    reachedRegions: [...new Set(reached.flatMap(({ region }) => region ?? []))],
+    ...(hasPatroni && { patroniVersion: version })
   }
 }
 
@@ -99,15 +117,20 @@ const parseStandbyNames = (setting: string): { readonly needed: number; readonly
   return { needed: Number(needed), names }
 }
 
-/** It connects like a standby, but confirms no commit. */
+/** A backup streams WAL like a standby, and so confirms commits if `*` is listed. Nothing can promote it. */
 const BACKUP_NAME = "pg_basebackup"
+const BACKUP_DOUBT =
+  "a running pg_basebackup can confirm commits in place of a standby: wait until it ends, and list the standbys by name instead of * in synchronous_standby_names"
+
+/** Patroni lists this name while it has no standby, so that no commit completes. No member may have it. */
+const PATRONI_PLACEHOLDER = "__patroni_strict_sync_replica_placeholder__"
 
 /** Returns the standbys that can confirm a commit. Several may have the same name. */
 const candidatesOf = (names: ReadonlyArray<string>, connected: ReadonlyArray<string>): ReadonlyArray<string> => {
-  const present = connected.map((name) => name.toLowerCase()).filter((name) => name !== BACKUP_NAME)
+  const present = connected.map((name) => name.toLowerCase())
   return [
     ...present.filter((name) => names.includes(name) || names.includes("*")),
-    ...names.filter((name) => name !== "*" && !present.includes(name))
+    ...names.filter((name) => name !== "*" && name !== PATRONI_PLACEHOLDER && !present.includes(name))
   ]
 }
 

@@ -80,8 +80,8 @@ export const inspect = (server: PostgresServer, wanted: RegionConfig): Effect.Ef
   ).pipe(Effect.scoped)
 
 const inspectReplication = async (run: Run, servers: PostgresServers): Promise<Replication> => {
-  const { waitsFor, connected, region } = await queryReplication(run, servers)
-  return { waitsFor, connected, region }
+  const { waitsFor, connected, region, hasPatroni, isStandby } = await queryReplication(run, servers)
+  return { waitsFor, connected, region, hasPatroni, isStandby }
 }
 
 export const inspectSurvival = async (run: Run, wanted: RegionConfig): Promise<InspectedSurvival> => {

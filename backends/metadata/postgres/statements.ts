@@ -461,11 +461,14 @@ export const readConnections = session(
   "connections"
 )
 
-/** Only PostgreSQL gets this statement. Every user may see the standbys' names, but not their state. */
+/** Only PostgreSQL gets this statement. Every user may see the names of standbys and sessions, but not their state. */
 export const readReplication = session(
   `SELECT current_setting('synchronous_standby_names') AS "waitsFor", ${SETUP} AS setup,
      nullif(current_setting('meridian.region', true), '') AS region,
      current_setting('meridian.failover_seconds', true) AS "failoverSeconds",
+     current_setting('meridian.patroni_version', true) AS "patroniVersion",
+     EXISTS (SELECT FROM pg_stat_activity WHERE application_name LIKE 'Patroni%') AS "hasPatroni",
+     pg_is_in_recovery() AS "isStandby",
      coalesce(json_agg(application_name ORDER BY application_name), '[]')::TEXT AS connected
    FROM pg_stat_replication`,
   "replication"

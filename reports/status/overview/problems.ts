@@ -5,6 +5,7 @@ import { type Reporter } from "#regions/agent-report.ts"
 import { topicsText } from "#regions/pinned-topics.ts"
 import { type TopicFacts } from "./log-facts.ts"
 import { type Overview, type RegionStatus, type StatusProblem, isLive } from "./overview.ts"
+import { patroniProblems } from "./patroni-problems.ts"
 import { type Prospect } from "./region-loss.ts"
 import { CHECK_BUCKETS, CHECK_DATABASE, NOTE_REMEDIES, remedy, RESTORE_OBJECTS } from "./remedies.ts"
 import { settingProblems, topologyProblems } from "./topology-problems.ts"
@@ -34,6 +35,7 @@ export const problemsOf = (known: Known): ReadonlyArray<StatusProblem> => {
     ...known.ofTopics,
     ...survivalProblems(known),
     ...standbyProblems(known),
+    ...patroniProblems(known.reports),
     ...bucketProblems(inUse),
     ...known.regions.filter(({ name }) => !lostNames.has(name)).flatMap(agentProblems),
     ...known.agentGroups.flatMap(({ agents }) =>

@@ -27,6 +27,7 @@ export const RUNBOOKS = {
   lostRows: "docs/disasters.md#the-database-has-lost-rows",
   owner: "docs/disasters.md#confirm-the-owner-of-promoted-topics",
   packs: "docs/reference/storage.md#when-packs-cannot-be-written",
+  patroni: "docs/reference/databases.md#the-version-of-patroni",
   region: "docs/disasters.md#a-region-is-temporarily-down",
   removeRegion: "docs/operations.md#remove-a-region",
   repair: "docs/operations.md#repair-missing-or-damaged-copies",

@@ -4,11 +4,12 @@ import { goalDurability, refusalOf, standbyDurability } from "#backends/metadata
 
 const POLICY = { regions: ["us-east-1", "us-west-2", "eu-west-1"], isRequired: true, areStandbysRemote: false }
 
-const judge = (waitsFor: string, { connected = [], region = "us-east-1", ...policy }: Record<string, any> = {}) =>
-  refusalOf(standbyDurability({ waitsFor, connected, region: region ?? undefined }, { ...POLICY, ...policy }), {
-    ...POLICY,
-    ...policy
-  })
+const PLACEHOLDER = "__patroni_strict_sync_replica_placeholder__"
+
+const judge = (waitsFor: string, { region = "us-east-1", ...facts }: Record<string, any> = {}) => {
+  const all = { ...POLICY, connected: [], hasPatroni: false, isStandby: false, ...facts }
+  return refusalOf(standbyDurability({ ...all, waitsFor, region: region ?? undefined }, all), all)
+}
 
 it.each([
   // Patroni: with both standbys, just after a promotion, after the loss of a region, and without any standby.
@@ -16,7 +17,11 @@ it.each([
   ['ANY 1 ("eu-west-1","us-east-1")', { region: "us-west-2" }],
   ['ANY 1 ("eu-west-1")', {}],
   ["ANY 1 (*)", {}],
-  ["*", { connected: ["pg_basebackup", "us-west-2"] }],
+  [`ANY 1 (${PLACEHOLDER})`, { connected: ["pg_basebackup", "us-east-1-reports"] }],
+  [`"${PLACEHOLDER}"`, { region: null }],
+  ["*", { connected: ["us-west-2"] }],
+  ['"us-west-2"', { connected: ["pg_basebackup", "us-west-2"] }],
+  ["ANY 2 (*)", { connected: ["pg_basebackup", "us-west-2"] }],
   ["DB_US_WEST_2", { connected: ["us-east-1-reports"] }],
   ['first 2("us-east-1-b", "us-west-2")', {}],
   ['"east-2"', { region: "east", regions: ["east", "east-2"] }],
@@ -36,8 +41,24 @@ it.each([
   ['"us-west-22"', {}, "is unknown"],
   ['"a,""(b"', {}, String.raw`"a,\"(b" is unknown`],
   ["ANY 1 (*)", { connected: ["us-west-2", "walreceiver"] }, '"walreceiver" is unknown'],
+  [PLACEHOLDER, { connected: [PLACEHOLDER] }, "is unknown"],
+  ["*", { connected: ["pg_basebackup", "walreceiver"] }, "metadata.standby.required=false"],
   ['"us-west-2"', { region: null }, "set meridian.region"]
 ])("refuses %s with %o", (waitsFor, facts, fix) => assert.include(judge(waitsFor, facts), fix))
+
+it.each([
+  ["ANY 1 (*)", { connected: ["pg_basebackup"] }, "pg_basebackup can confirm commits"],
+  ["*", { connected: ["pg_basebackup", "us-west-2"], areStandbysRemote: true }, "pg_basebackup can confirm commits"],
+  ["", { hasPatroni: true }, "wait until Patroni has listed one"],
+  ["", { isStandby: true }, "wait for the failover"]
+])("refuses %s with %o, but suggests no weaker setting for a state that passes", (waitsFor, facts, fix) => {
+  assert.include(judge(waitsFor, facts), fix)
+  assert.notInclude(judge(waitsFor, facts), "metadata.standby")
+})
+
+it("suggests no weaker setting while the configuration is unknown", () => {
+  assert.notInclude(refusalOf(goalDurability(undefined, "the query has timed out"), POLICY), "metadata.standby")
+})
 
 it("accepts CockroachDB only with the goal `region`", () => {
   assert.isUndefined(refusalOf(goalDurability("region", undefined), POLICY))

@@ -15,7 +15,9 @@ const PATRONI = {
   waitsFor: `ANY 1 ("${EUROPE}","${WEST}")`,
   connected: [EUROPE, WEST],
   region: EAST,
-  failoverSeconds: "20"
+  failoverSeconds: "20",
+  hasPatroni: true,
+  patroniVersion: "5.0.0"
 }
 const POLICY = { regions: [...REGIONS, "south", "far"], isRequired: true, areStandbysRemote: true }
 
@@ -40,6 +42,19 @@ it("a Patroni cluster continues after its lease without the primary's region, an
   assert.match(statusText(status), /us-west-2 +writes continue with at most a short pause; all records/)
   assert.include(headlineOf(status).lead, "write and read. Losing us-east-1 would pause writes for about 20 s.")
   assert.include(JSON.stringify(renderLoss(status.ifRegionLost[0], {}, () => {})), "after about 20 s")
+})
+
+it.each([
+  [{ patroniVersion: "4.0.7" }, "runs Patroni 4.0.7, which can lose acknowledged commits"],
+  [{ patroniVersion: "4.1.6" }, "runs Patroni 4.1.6"],
+  ...[null, "", "new", "5 or so"].map((text) => [{ patroniVersion: text }, "the version of Patroni is not recorded"]),
+  [{ patroniVersion: "5.0.0" }, undefined],
+  [{ patroniVersion: "10.1" }, undefined],
+  [{ patroniVersion: null, hasPatroni: false }, undefined]
+] as Array<[object, string | undefined]>)("with %o, the status has the problem: %s", (changes, expected) => {
+  const status = statusWith(changes)
+  assert.deepEqual([status.state, status.problems.length], expected ? ["degraded", 1] : ["healthy", 0])
+  if (expected) assert.include(statusText(status), expected)
 })
 
 const CONTINUES = "writes continue"
