@@ -5,6 +5,8 @@
 #
 # If the deployment's directory has a file compose.override.yaml, it applies to every machine.
 set -eu
+# An attestation gives even a cached image a new digest, for which Compose would recreate every database node.
+export BUILDX_NO_DEFAULT_ATTESTATIONS=1
 cd "$(dirname "$0")/machines"
 listed=$#
 [ $# != 0 ] || set -- *

@@ -31,6 +31,7 @@ remote() {
 new='' installed=''
 for machine in $machines; do
   script='uname -m; [ ! -e /opt/meridian/started/agent ] || echo installed
+    [ ! -e /var/lib/meridian/postgres/PG_VERSION ] || sed s/^/PostgreSQL=/ /var/lib/meridian/postgres/PG_VERSION
     [ ! -e /opt/meridian/started/database ] || [ -e /var/lib/meridian/etcd/member ] || [ -e /var/lib/meridian/postgres/PG_VERSION ] ||
       grep ^DATABASE_NODES= /etc/meridian/agent/machine.env'
   facts=$(remote "$@" < /dev/null) ||
@@ -38,6 +39,10 @@ for machine in $machines; do
   # A node without data waits for the nodes that it was started with, and would remove any other from etcd.
   ! awaited=$(echo "$facts" | grep ^DATABASE_NODES=) || grep -qxF "$awaited" "$here/machines/$machine/agent/etc/meridian/agent/machine.env" ||
     fail "the database node on $machine has no data yet, and waits for a replaced machine: uninstall $machine, and deploy again"
+  # Otherwise a new machine would get a PostgreSQL that cannot replicate from this one.
+  found=$(echo "$facts" | sed -n s/^PostgreSQL=//p) wanted=$here/machines/$machine/database/opt/meridian/postgres-version.txt
+  [ -z "$found" ] || [ ! -e "$wanted" ] || [ "$found" = "$(cat "$wanted")" ] ||
+    fail "$machine runs PostgreSQL $found instead of $(cat "$wanted"): run meridian init --postgres-version $found"
   cpu=$(echo "$facts" | grep -x -e x86_64 -e aarch64) || fail "$machine is neither x86_64 nor aarch64"
   if echo "$facts" | grep -qx installed; then installed="$installed $machine/$cpu"; else new="$new $machine/$cpu"; fi
   [ -f "$here/program-$cpu.tar.gz" ] || { echo "Packing the program for $cpu, and downloading its Node" && "$here/pack-program.sh" "$cpu"; }

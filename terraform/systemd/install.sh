@@ -83,14 +83,32 @@ check_new_database_machine() {
   done
   require_free_ports 5432 8008 2379 2380 2381
   modprobe softdog || fail "Patroni needs the kernel's watchdog: on Ubuntu, install linux-modules-extra-$(uname -r)"
-  apt-cache policy patroni | grep -qE 'Candidate: ([4-9]|[1-9][0-9])\.' ||
-    fail "apt has no Patroni 4: use Debian 13, or add PostgreSQL's apt repository (https://wiki.postgresql.org/wiki/Apt)"
+}
+
+# Replication needs the same major version on every node, and a server cannot open the files of another one.
+check_postgres_version() {
+  wanted=$(cat database/opt/meridian/postgres-version.txt)
+  found=$(cat /var/lib/meridian/postgres/PG_VERSION 2> /dev/null) || found=$wanted
+  [ "$found" = "$wanted" ] || fail "this machine runs PostgreSQL $found instead of $wanted: run meridian init --postgres-version $found"
+  apt-cache policy "postgresql-$wanted" | grep -q 'Candidate: [0-9]' ||
+    fail "apt has no PostgreSQL $wanted, which every database node must run: add PostgreSQL's apt repository (https://wiki.postgresql.org/wiki/Apt)"
+}
+
+# copy_tree installs these files only after the packages that they select.
+needs_database_packages() {
+  [ -d database ] || return 1
+  has_started database || return 0
+  for name in install_database.sh requirements.txt postgres-version.txt; do
+    cmp -s "database/opt/meridian/$name" "/opt/meridian/$name" || return 0
+  done
+  return 1
 }
 
 install_packages() {
   say "installing packages"
   apt-get -qq -o DPkg::Lock::Timeout=300 update
   [ ! -d database ] || has_started database || check_new_database_machine
+  [ ! -d database ] || check_postgres_version
   apt-get -qq -o DPkg::Lock::Timeout=300 install --yes --no-install-recommends libatomic1 ca-certificates > /dev/null
   id meridian > /dev/null 2>&1 || useradd --system --user-group --home-dir /nonexistent --shell /usr/sbin/nologin meridian
   # Ubuntu would restart the services after a library's update, possibly on all machines at once.
@@ -113,7 +131,7 @@ unpack_program() {
 
 prepare_database() {
   say "installing PostgreSQL, Patroni and etcd"
-  sh database/opt/meridian/install_database.sh -qq -o DPkg::Lock::Timeout=300 > /dev/null
+  sh database/opt/meridian/install_database.sh --no-upgrade -qq -o DPkg::Lock::Timeout=300 > /dev/null
   # The primary may use a quarter of its disk for the WAL of an unavailable node.
   df -Pm /var/lib/meridian | awk 'NR == 2 { printf "postgresql: { parameters: { max_slot_wal_keep_size: %dMB } }\n", $2 / 4 }' \
     > /etc/meridian/patroni/30-disk.yml
@@ -124,7 +142,7 @@ prepare_database() {
 
 # shellcheck disable=SC2086
 start_database() {
-  has_started database || prepare_database
+  ! needs_database_packages || prepare_database
   copy_tree database postgres
   checksum database > $STARTED/database.next
   systemctl daemon-reload
@@ -179,7 +197,7 @@ cd "$(dirname "$0")"
 . "agent$AGENT/machine.env"
 
 check_machine
-if ! has_started agent || { [ -d database ] && ! has_started database; }; then install_packages; fi
+if ! has_started agent || needs_database_packages; then install_packages; fi
 unpack_program
 copy_tree agent meridian
 if ! has_started agent; then

@@ -13,16 +13,26 @@ export function pipMissing(): string | undefined {
   return "pip is missing for the python3 of the PATH: install Python 3.15 with pip"
 }
 
-/** Returns the folder to put on PYTHONPATH. `requirements` uses pip's syntax, such as "aiokafka==0.15.0". */
+/**
+ * Returns the folder to put on PYTHONPATH. `requirements` uses pip's syntax, such as "aiokafka==0.15.0". The packages in
+ * `wheels` are only downloaded, into the subfolder of that name.
+ */
 export async function installPythonPackages(
   name: string,
   requirements: readonly string[],
-  python = "python3"
+  python = "python3",
+  wheels: readonly string[] = []
 ): Promise<string> {
   const { stdout } = await run(python, ["-V"], { deadlineMs: 30_000 })
-  const digest = createHash("sha256").update(requirements.join("\n")).update(stdout).digest("hex").slice(0, 12)
+  const digest = createHash("sha256")
+    .update([...requirements, ...wheels].join("\n"))
+    .update(stdout)
+    .digest("hex")
+    .slice(0, 12)
   return await cached(`${name}-${digest}`, async (target) => {
     const args = ["-m", "pip", "install", "-q", "--disable-pip-version-check", "--root-user-action=ignore"]
     await run(python, [...args, "--target", target, ...requirements], { deadlineMs: installDeadlineMs })
+    const download = ["-m", "pip", "download", "-q", "--no-deps", "--dest", `${target}/wheels`]
+    for (const wheel of wheels) await run(python, [...download, wheel], { deadlineMs: installDeadlineMs })
   })
 }

@@ -15,9 +15,9 @@ import { HEALTH_DEFAULTS } from "../health/probe.ts"
 import { containerName, imageOf } from "./containers.ts"
 import { type DatabaseNode } from "./database.ts"
 import { type Deployment, TOPOLOGY_FILE, tokenFileOf, topologyDigestOf } from "./deployment.ts"
-import { clientAddressOf, type Machine } from "./layout.ts"
+import { clientAddressOf, type Layout, type Machine } from "./layout.ts"
 import { NETWORK, S3_SECRETS, s3ServiceOf } from "./one-machine.ts"
-import { copy, NODE_FILES, nodeFileNames, within, type OutputFile, type Renderer } from "./output-files.ts"
+import { copy, isUnit, nodeFiles, within, type OutputFile, type Renderer } from "./output-files.ts"
 import { SECRETS_FOLDER } from "./secrets.ts"
 import { withSecretsIn } from "./topology.ts"
 
@@ -32,11 +32,9 @@ const ONE_MACHINE_PATRONI = 'watchdog: { mode: "off" }\npostgresql: { parameters
 
 type Texts = Readonly<Record<string, string>>
 
-const databaseImageFiles = (): ReadonlyArray<OutputFile> => [
+const databaseImageFiles = (layout: Layout): ReadonlyArray<OutputFile> => [
   ...readdirSync(DATABASE_IMAGE).map((file) => copy(DATABASE_IMAGE, file)),
-  ...nodeFileNames()
-    .filter((file) => /\.(py|sh)$/.test(file))
-    .map((file) => copy(NODE_FILES, file))
+  ...nodeFiles(layout).filter((file) => !isUnit(file))
 ]
 
 /** Compose would replace variables in the text. */
@@ -105,7 +103,7 @@ class ComposeFile {
       build: "database",
       ...this.#templates.database,
       volumes: [this.#mount(name, "/var/lib/meridian")],
-      ...this.#withFiles(name, "/etc/meridian", all, databaseImageFiles()),
+      ...this.#withFiles(name, "/etc/meridian", all, databaseImageFiles(this.#deployment.layout)),
       ...fields
     }
   }
@@ -132,7 +130,7 @@ class ComposeFile {
     const text = stringify(project, { lineWidth: 0, aliasDuplicateObjects: false, version: "1.1" })
     return [
       { path: "compose.yaml", text, kind: "secret" },
-      ...within("database", hasDatabase ? databaseImageFiles() : [])
+      ...within("database", hasDatabase ? databaseImageFiles(this.#deployment.layout) : [])
     ]
   }
 
@@ -204,6 +202,9 @@ export const renderForOneMachine: Renderer = (deployment, folder) => {
   }
   return {
     files: file.toFiles({ networks: { default: { ipam: { config: [NETWORK] } } } }, true),
-    commands: [`docker compose --file ${folder}/compose.yaml up --detach --build --wait`]
+    // terraform/compose/deploy.sh explains the variable.
+    commands: [
+      `BUILDX_NO_DEFAULT_ATTESTATIONS=1 docker compose --file ${folder}/compose.yaml up --detach --build --wait`
+    ]
   }
 }

@@ -35,10 +35,18 @@ const NODE_LAYOUT: {
   readonly ports: Readonly<Record<string, number>>
   readonly paths: Readonly<Record<string, string>>
   readonly common_name: string
+  readonly postgres_version: number
 } = parse(readSettings("layout.yaml"))
 
+/** Records the default version, so that the deployment keeps it when the default changes. */
+export const withPostgresVersion = (layout: Layout): Layout =>
+  layout.databaseUrl === undefined
+    ? { ...layout, postgresVersion: layout.postgresVersion ?? NODE_LAYOUT.postgres_version }
+    : layout
+
 export const renderNodeSettings = (node: NodeValues): Record<"etcd" | "bootstrap" | "patroni", Record<string, any>> => {
-  const values = { ...NODE_LAYOUT, ...node }
+  const [, patroni] = /^patroni==(\S+)/m.exec(readFileSync(new URL("node/requirements.txt", DATABASE_MODULE), "utf8"))!
+  const values = { ...NODE_LAYOUT, ...node, patroni }
   const valueOf = (path: string): unknown => path.split(".").reduce((parent: any, name) => parent[name], values)
   return parse(readSettings("node.yaml").replaceAll(/\$\{(.*?)\}/g, (_, path: string) => String(valueOf(path))))
 }

@@ -1,7 +1,7 @@
 /** The flags and help of `meridian init`. */
 import { Flag } from "effect/cli"
 import { command, listedIn, type Flags } from "../shared/command.ts"
-import { defaulted, optional, repeated, text } from "../shared/common-flags.ts"
+import { defaulted, integerIn, optional, repeated, text } from "../shared/common-flags.ts"
 import { TARGET_NAMES } from "./target-names.ts"
 
 export type InitFlags = Flags<typeof initFlags>
@@ -38,6 +38,10 @@ const initFlags = {
   databaseUrl: optional(
     text("database-url", "URL"),
     "Existing database that survives a region, with its password as ${env:NAME} or ${file:PATH} (default: PostgreSQL on the first machine of three regions)"
+  ),
+  postgresVersion: optional(
+    integerIn("postgres-version", 15, 99, "a major version"),
+    "Major version of PostgreSQL that the target systemd installs; it must be the one that a deployed database runs (default: that of an earlier run, or else that of Debian 13)"
   ),
   settings: repeated("setting", "NAME=VALUE", "Setting for the topology; may be repeated"),
   removed: repeated(

@@ -13,6 +13,7 @@ import { bootstrapServersOf } from "./client-file.ts"
 import { renderForMachines, renderForOneMachine } from "./compose.ts"
 import { targetProblems } from "./containers.ts"
 import { addBucketCredentials, addDatabaseCredentials, type GivenCredentials, readVariables } from "./credentials.ts"
+import { withPostgresVersion } from "./database.ts"
 import { buildDeployment, refuse } from "./deployment.ts"
 import { CLIENT_FILE, readSaved, readSecrets, writeDirectory } from "./directory.ts"
 import type { InitFlags } from "./flags.ts"
@@ -59,9 +60,9 @@ const readChanges = Effect.fnUntraced(function* (flags: InitFlags, isNew: boolea
     value.split(/\s*,\s*/).map((address) => ({ region, address }))
   )
   const buckets = (yield* byRegion("--bucket", "URL", flags.buckets)).map(([region, url]) => ({ region, url }))
-  const { cluster, image, removed } = flags
+  const { cluster, image, postgresVersion, removed } = flags
   const additions = { machines: answers?.machines ?? machines, buckets: answers?.buckets ?? buckets }
-  const changes: LayoutChanges = { cluster, image, databaseUrl, removed, ...additions }
+  const changes: LayoutChanges = { cluster, image, databaseUrl, postgresVersion, removed, ...additions }
   const settings = Object.fromEntries(overrides.map(({ name, value }) => [name, value]))
   return { changes, settings, credentials: [...credentials, ...(answers?.credentials ?? [])] }
 })
@@ -80,7 +81,7 @@ export const run = Effect.fnUntraced(function* (flags: InitFlags) {
   const { changes, settings, credentials } = yield* readChanges(flags, saved === undefined && !isOneMachine, secrets)
   const before = saved?.layout ?? emptyLayout(randomUUID(), target, flags.cluster)
   const changed = yield* addBucketCredentials(changeLayout(before, changes), credentials, secrets)
-  const layout = isOneMachine ? withOneMachine(changed, secrets) : changed
+  const layout = withPostgresVersion(isOneMachine ? withOneMachine(changed, secrets) : changed)
   yield* refuse([...targetProblems(layout, changes)])
   yield* refuse([...layoutProblems(layout), ...changeProblems(before, layout, changes, saved?.deployed)])
   const deployment = yield* buildDeployment(layout, settings, { dir, saved, secrets })

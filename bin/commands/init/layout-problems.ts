@@ -39,6 +39,9 @@ export function* changeProblems(
   } else if (Math.max(movedSince(before), movedSince(deployed)) > 1) {
     yield "two database nodes would move at once, which leaves etcd without a majority: replace one machine, deploy all machines, and then replace the next"
   }
+  if (changes.postgresVersion !== undefined && (after.target !== "systemd" || after.databaseUrl !== undefined)) {
+    yield "--postgres-version applies only to the database that --target systemd installs"
+  }
   // The commit log refers to a bucket by its region's name, so `--remove` does not free that name.
   for (const [name, buckets] of Map.groupBy([...after.removedRegions, ...after.regions], (region) => region.name)) {
     if (new Set(buckets.map(({ bucket }) => bucket)).size > 1)

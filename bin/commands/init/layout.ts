@@ -34,6 +34,8 @@ export const Layout = Schema.Struct({
   databaseUrl: Schema.optional(Schema.String),
   /** The first of these machines creates the database. */
   databaseMachines: Schema.Array(Machine),
+  /** The major version of PostgreSQL on `databaseMachines`. `withPostgresVersion` (database.ts) sets the default. */
+  postgresVersion: Schema.optional(Schema.Int),
   /** The image for the targets that run containers, if the user has chosen one. */
   image: Schema.optional(Schema.String)
 })
@@ -44,6 +46,7 @@ export interface LayoutChanges {
   readonly machines: ReadonlyArray<Machine>
   readonly buckets: ReadonlyArray<{ readonly region: string; readonly url: string }>
   readonly databaseUrl?: string | undefined
+  readonly postgresVersion?: number | undefined
   readonly image?: string | undefined
   /** Addresses of machines, and names of regions. */
   readonly removed: ReadonlyArray<string>
@@ -85,6 +88,7 @@ export const changeLayout = (layout: Layout, changes: LayoutChanges): Layout => 
     machines,
     databaseUrl,
     databaseMachines: databaseUrl === undefined ? oneInEachRegion.slice(0, DATABASE_NODES) : [],
+    postgresVersion: changes.postgresVersion ?? layout.postgresVersion,
     image: changes.image ?? layout.image
   }
 }

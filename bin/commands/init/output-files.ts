@@ -2,6 +2,7 @@
 import { readdirSync, readFileSync } from "node:fs"
 import { DATABASE_MODULE } from "./database.ts"
 import { type Deployment } from "./deployment.ts"
+import { type Layout } from "./layout.ts"
 
 export interface OutputFile {
   /** Relative to the target's folder. */
@@ -20,17 +21,29 @@ export type Renderer = (
   folder: string
 ) => { readonly files: ReadonlyArray<OutputFile>; readonly commands: ReadonlyArray<string> }
 
-export const NODE_FILES = new URL("node/", DATABASE_MODULE)
+const NODE_FILES = new URL("node/", DATABASE_MODULE)
 /** These files of a database node call AWS. */
 const AWS_ONLY = /^(fetch_secrets\.py|report\.py|meridian-report\.)/
-
-export const nodeFileNames = (): ReadonlyArray<string> => readdirSync(NODE_FILES).filter((name) => !AWS_ONLY.test(name))
 
 export const copy = (folder: URL, name: string, path = name): OutputFile => ({
   path,
   text: readFileSync(new URL(name, folder), "utf8"),
   kind: name.endsWith(".sh") ? "executable" : "public"
 })
+
+/** Copies a folder's scripts, units and lists of versions. */
+export const copyPrograms = (folder: URL): ReadonlyArray<OutputFile> =>
+  readdirSync(folder)
+    .filter((name) => /\.(service|timer|py|sh|mjs|txt)$/.test(name))
+    .map((name) => copy(folder, name))
+
+/** Returns the scripts and units of a database node, and the files that select its versions. */
+export const nodeFiles = ({ postgresVersion }: Layout): ReadonlyArray<OutputFile> => [
+  ...copyPrograms(NODE_FILES).filter(({ path }) => !AWS_ONLY.test(path)),
+  { path: "postgres-version.txt", text: `${postgresVersion}\n` }
+]
+
+export const isUnit = ({ path }: OutputFile): boolean => /\.(service|timer)$/.test(path)
 
 export const within = (folder: string, files: ReadonlyArray<OutputFile>): ReadonlyArray<OutputFile> =>
   files.map((file) => ({ ...file, path: `${folder}/${file.path}` }))

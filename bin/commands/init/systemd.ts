@@ -2,22 +2,19 @@
  * The target `systemd`. Each machine has a folder with terraform/systemd/install.sh and two trees of files, `agent` and
  * `database`, which the script copies to the machine's root.
  */
-import { readdirSync } from "node:fs"
 import { fileURLToPath } from "node:url"
 import { packageRoot } from "../../version.ts"
 import { type DatabaseNode } from "./database.ts"
 import { type Deployment, TOPOLOGY_FILE, tokenFileOf, topologyDigestOf } from "./deployment.ts"
 import { type Layout, type Machine } from "./layout.ts"
-import { copy, NODE_FILES, nodeFileNames, within, type OutputFile, type Renderer } from "./output-files.ts"
+import { copy, copyPrograms, isUnit, nodeFiles, within, type OutputFile, type Renderer } from "./output-files.ts"
 import { SECRETS_FOLDER } from "./secrets.ts"
 
 const TEMPLATES = new URL("terraform/systemd/", packageRoot)
 
-/** Copies a folder's units and scripts to their places on a machine. */
-const installed = (folder: URL, names: ReadonlyArray<string> = readdirSync(folder)): ReadonlyArray<OutputFile> =>
-  names
-    .filter((name) => /\.(service|timer|py|sh|mjs)$/.test(name))
-    .map((name) => copy(folder, name, `${/\.(py|sh|mjs)$/.test(name) ? "opt/meridian" : "etc/systemd/system"}/${name}`))
+/** Moves units and scripts to their places on a machine. */
+const installed = (files: ReadonlyArray<OutputFile>): ReadonlyArray<OutputFile> =>
+  files.flatMap((file) => within(isUnit(file) ? "etc/systemd/system" : "opt/meridian", [file]))
 
 const filesOf = (texts: Readonly<Record<string, string>>, kind: "public" | "secret"): ReadonlyArray<OutputFile> =>
   Object.entries(texts).map(([path, text]) => ({ path, text, kind }))
@@ -41,7 +38,7 @@ SECRETS='${Object.keys(agentSecrets).join(" ")}'
 `
 
 const agentFiles = (deployment: Deployment, machine: Machine): ReadonlyArray<OutputFile> => [
-  ...installed(new URL("agent/", TEMPLATES)),
+  ...installed(copyPrograms(new URL("agent/", TEMPLATES))),
   ...within("etc/meridian/agent", [
     { path: TOPOLOGY_FILE, text: deployment.topologyText },
     { path: "topology.env", text: topologyVariables(deployment) },
@@ -50,9 +47,8 @@ const agentFiles = (deployment: Deployment, machine: Machine): ReadonlyArray<Out
   ])
 ]
 
-const databaseFiles = ({ files, secrets }: DatabaseNode): ReadonlyArray<OutputFile> => [
-  ...installed(NODE_FILES, nodeFileNames()),
-  ...installed(new URL("database/", TEMPLATES)),
+const databaseFiles = (layout: Layout, { files, secrets }: DatabaseNode): ReadonlyArray<OutputFile> => [
+  ...installed([...nodeFiles(layout), ...copyPrograms(new URL("database/", TEMPLATES))]),
   ...within("etc/meridian", [...filesOf(files, "public"), ...within(SECRETS_FOLDER, filesOf(secrets, "secret"))])
 ]
 
@@ -61,7 +57,7 @@ const machineFiles = (deployment: Deployment, machine: Machine): ReadonlyArray<O
   return within(`machines/${machine.address}`, [
     copy(TEMPLATES, "install.sh"),
     ...within("agent", agentFiles(deployment, machine)),
-    ...within("database", node === undefined ? [] : databaseFiles(node))
+    ...within("database", node === undefined ? [] : databaseFiles(deployment.layout, node))
   ])
 }
 

@@ -1,6 +1,6 @@
-# A node of Meridian's database. `meridian init` adds the scripts of terraform/modules/postgres-config/node to this folder.
+# A node of Meridian's database. `meridian init` adds the files of terraform/modules/postgres-config/node to this folder.
 FROM docker.io/library/debian:13-slim
-COPY install_database.sh /opt/meridian/
+COPY install_database.sh requirements.txt postgres-version.txt /opt/meridian/
 # The script masks the packages' services, but a container has no systemd. The user's id is fixed, because it owns the volume.
 RUN useradd --system --uid 70 --user-group --home-dir /var/lib/postgresql postgres \
     && ln -s /bin/true /usr/local/sbin/systemctl \

@@ -1,6 +1,15 @@
 # The configuration and the start-up script of each database node. Nothing here depends on AWS's provider, so the outage test
 # (test/system/outages) applies this module and runs the result. The values are in settings/.
 
+# Replication needs the same major version on every node, so the state keeps the version with which the database was created.
+resource "terraform_data" "postgres_version" {
+  input = local.layout.postgres_version
+
+  lifecycle {
+    ignore_changes = [input]
+  }
+}
+
 locals {
   layout = yamldecode(file("${path.module}/settings/layout.yaml"))
   ports  = local.layout.ports
@@ -11,6 +20,7 @@ locals {
       region  = region
       address = node.address
       wal_mib = var.disk_gib * 1024 / 4
+      patroni = regex("patroni==(\\S+)", file("${path.module}/node/requirements.txt"))[0]
     })))
   }
 
@@ -20,9 +30,10 @@ locals {
 
   files = {
     for region, node in var.nodes : region => merge(
-      { for name in fileset("${path.module}/node", "*.{py,sh}") : "/opt/meridian/${name}" => file("${path.module}/node/${name}") },
+      { for name in fileset("${path.module}/node", "*.{py,sh,txt}") : "/opt/meridian/${name}" => file("${path.module}/node/${name}") },
       { for name in fileset("${path.module}/node", "*.{service,timer}") : "/etc/systemd/system/${name}" => file("${path.module}/node/${name}") },
       {
+        "/opt/meridian/postgres-version.txt"   = tostring(terraform_data.postgres_version.input)
         "/etc/meridian/patroni/10-cluster.yml" = yamlencode(local.patroni[region])
         "/etc/meridian/node.json" = jsonencode(merge(node, {
           scope      = var.name

@@ -14,6 +14,7 @@ import { join } from "node:path"
 import { pipeline } from "node:stream"
 import { until } from "../../support/until.ts"
 import { delay, run, type Running, start } from "../child-process.ts"
+import { Watchdog } from "../postgres/machine/watchdog.ts"
 import { configsOf, readComposeFile, type Service } from "./compose-file.ts"
 import { type Image, type Programs, unpackImage, writeInto } from "./images.ts"
 
@@ -22,7 +23,6 @@ export const PREFIX = "10.213.87"
 const deadlineMs = 300_000
 const HEALTH_INTERVAL_MS = 2_000
 const ENVIRONMENT = { PATH: "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin", HOME: "/tmp" }
-/** Patroni's testing driver writes to an ordinary file. */
 const TESTING_WATCHDOG = "watchdog: { driver: testing }\npostgresql: { parameters: { shared_buffers: 32MB } }\n"
 
 const ENTER = `set -e
@@ -30,7 +30,7 @@ root=$1 mode=$2; shift 2
 mount --bind "$root" "$root"; cd "$root"; mkdir -p usr proc dev
 mount --bind -o ro /usr usr; mount --bind local usr/local; mount -t proc proc proc
 mount -t tmpfs -o mode=755 tmpfs dev; mkdir -m 1777 dev/shm; ln -s /proc/self/fd dev/fd
-[ ! -e has-watchdog ] || touch dev/watchdog
+[ ! -p watchdog ] || ln -s /watchdog dev/watchdog
 for name in null zero urandom; do touch dev/$name; mount --bind /dev/$name dev/$name; done
 while [ "$1" != -- ]; do
   if [ -d "$1" ]; then mkdir -p ".$2"; else touch ".$2"; fi
@@ -94,8 +94,10 @@ export class Engine {
     const command = [...(service.entrypoint ?? image.entrypoint), ...(service.command ?? image.command ?? [])]
     if (service.init) command.unshift("sh", "-c", '"$@"; exit $?', "init")
     const logFile = join(this.#dir, `${name}.log`)
+    const watchdog = service.devices && new Watchdog(join(container.root, "watchdog"))
     const running = start(...this.#inside(container, command), { network, logFile })
     container.running = running
+    void running.exited.then(() => watchdog?.close())
     const [kind, ...words] = service.healthcheck === undefined ? image.healthcheck! : (service.healthcheck.test ?? [])
     if (kind === undefined) return assert.equal(await running.exited, 0, `see ${logFile}`)
     const check = this.#inside(container, kind === "CMD" ? words : ["sh", "-c", words[0]!], running)
@@ -131,7 +133,6 @@ export class Engine {
       chownSync(join(volumes, source), uid, gid)
     }
     if (service.devices !== undefined) {
-      writeInto(root, "has-watchdog", "")
       writeInto(root, "etc/meridian/patroni/99-test.yml", TESTING_WATCHDOG)
     }
     for (const { host_ip, published, target } of service.ports ?? []) {

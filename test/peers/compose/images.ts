@@ -6,7 +6,7 @@
  * | Meridian   | the files that its Dockerfile's last step writes, and this Node |
  * | SeaweedFS  | the same version from conda-forge, without the image's entry point |
  * | PostgreSQL | this machine's server, with a script in place of the image's entry point |
- * | database   | its Dockerfile's steps without apt, with this machine's PostgreSQL and etcd, and Debian 13's Patroni |
+ * | database   | its Dockerfile's steps without apt, with this machine's PostgreSQL and etcd |
  */
 import { strict as assert } from "node:assert"
 import { chmodSync, chownSync, cpSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from "node:fs"
@@ -15,7 +15,7 @@ import { repository } from "../../support/repository.ts"
 import { run } from "../child-process.ts"
 import { installCondaPackages } from "../conda-programs.ts"
 import { installPatroni } from "../postgres/patroni.ts"
-import { postgresBinaries } from "../postgres/postgres.ts"
+import { postgresBinaries, postgresVersion } from "../postgres/postgres.ts"
 import { type Service } from "./compose-file.ts"
 
 const SEAWEEDFS_VERSION = "4.18"
@@ -112,8 +112,9 @@ function unpackPostgres(root: string): Image {
 }
 
 function unpackDatabase(context: string, root: string, { patroni, python }: Programs): Image {
-  for (const name of ["apt-get", "patroni", "python3"])
+  for (const name of ["apt-get", "python3"])
     cpSync(join(import.meta.dirname, "../postgres/machine/bin", name), join(root, "local/bin", name))
+  writeFileSync(join(context, "postgres-version.txt"), postgresVersion())
   const dockerfile = readFileSync(join(context, "Dockerfile"), "utf8").replaceAll("\\\n", "")
   const argumentOf = (name: string): string => new RegExp(`^${name} (.*)`, "m").exec(dockerfile)![1]!
   const steps = Array.from(dockerfile.matchAll(/^(COPY|RUN) (.*)/gm), ([, name, rest]) =>

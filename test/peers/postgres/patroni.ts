@@ -3,12 +3,13 @@
  * start-up script and secret (terraform/modules/postgres-config), and a simulated machine runs the script. The cluster
  * must run in an isolated network (../own-network.ts), whose exit stops all of its processes.
  */
-import { writeFileSync } from "node:fs"
+import { readFileSync, writeFileSync } from "node:fs"
 import { type IncomingMessage } from "node:http"
 import { request } from "node:https"
 import { join } from "node:path"
 import { text } from "node:stream/consumers"
 import { setTimeout as sleep } from "node:timers/promises"
+import { repository } from "../../support/repository.ts"
 import { until } from "../../support/until.ts"
 import { type Host, isInstalled } from "../child-process.ts"
 import { micromambaMissing } from "../conda-programs.ts"
@@ -16,7 +17,7 @@ import { installPythonPackages, pipMissing } from "../python-packages.ts"
 import { installTerraform, prepareTerraform, type Terraform } from "../terraform/terraform.ts"
 import { type AwsApi, startAwsApi } from "./machine/aws-api.ts"
 import { Machine } from "./machine/machine.ts"
-import { postgresMissing } from "./postgres.ts"
+import { postgresMissing, postgresVersion } from "./postgres.ts"
 
 /** `fastest` is the module's configuration. `default` has Patroni's default timing, and one named synchronous standby. */
 export type PatroniSettings = "fastest" | "default"
@@ -48,9 +49,23 @@ export function patroniMissing(): string | undefined {
   return postgresMissing() ?? pipMissing() ?? micromambaMissing()
 }
 
-/** Patroni has the version of Debian 13, which the nodes install. */
+/** The nodes' requirements.txt. */
+export const PINNED_PATRONI = readFileSync(join(repository, "terraform", MODULE, "node/requirements.txt"), "utf8")
+/** The same file for the Patroni that the nodes of Meridian 0.5.0 run. */
+export const OLD_PATRONI =
+  "patroni==4.0.7 --hash=sha256:f3dabbbb01d363d3f259538ad1ad47ec88b181b901832bca85cf172be33c0551\n"
+
+/** These replace the packages of Debian that the nodes install. */
+const LIBRARIES = [
+  ..."click prettytable psutil python-dateutil python-etcd PyYAML urllib3 ydiff<1.5".split(" "),
+  "psycopg2-binary==2.9.13",
+  "boto3==1.37.9"
+]
+
+/** Returns a folder with the libraries. Its folder `wheels` has both versions of Patroni, which the nodes install. */
 export async function installPatroniPackages(): Promise<string> {
-  return await installPythonPackages("patroni", ["patroni[etcd3]==4.0.7", "psycopg2-binary==2.9.13", "boto3==1.37.9"])
+  const wheels = [PINNED_PATRONI, OLD_PATRONI].map((text) => /^patroni==\S+/m.exec(text)![0])
+  return await installPythonPackages("patroni", LIBRARIES, "python3", wheels)
 }
 
 export async function installPatroni(): Promise<{ readonly packages: string; readonly terraform: string }> {
@@ -77,6 +92,13 @@ export class PatroniCluster {
     const { packages, terraform } = await installPatroni()
     this.#packages = packages
     this.#terraform = prepareTerraform(terraform, this.#dir)
+    const module = join(this.#terraform.root, MODULE)
+    const layout = readFileSync(join(module, "settings/layout.yaml"), "utf8")
+    writeFileSync(
+      join(module, "settings/layout.yaml"),
+      layout.replace(/(?<=^postgres_version: ).*/m, postgresVersion())
+    )
+    if (process.env["MERIDIAN_TEST_OLD_PATRONI"]) writeFileSync(join(module, "node/requirements.txt"), OLD_PATRONI)
     this.#aws = await startAwsApi(ownAddress)
     await this.#terraform.run(MODULE, ["init"])
     await this.apply(this.#hosts)

@@ -190,6 +190,11 @@ export function postgresBinaries(): string | undefined {
   return versions.length === 0 ? undefined : join(packages, String(Math.max(...versions)), "bin")
 }
 
+/** Returns the major version of `postgresBinaries`. */
+export function postgresVersion(): string {
+  return postgresBinaries()!.split("/").at(-2)!
+}
+
 /** Returns the user that runs the server: `postgres` if this process is root, and otherwise the current user. */
 export function serverUser(): User | "self" | "missing" {
   if (process.getuid?.() !== 0) return "self"

@@ -9,6 +9,7 @@ import { installProgram } from "../../peers/apache-kafka/installation.ts"
 import { run } from "../../peers/child-process.ts"
 import { installMinio, MINIO_KEYS } from "../../peers/object-stores/minio.ts"
 import { installPatroniPackages } from "../../peers/postgres/patroni.ts"
+import { postgresVersion } from "../../peers/postgres/postgres.ts"
 import { hostOf, REGIONS } from "../outages/network.ts"
 import { runInOwnNetwork } from "../outages/outages.ts"
 import { type SystemTest } from "../system-test.ts"
@@ -28,7 +29,11 @@ export const initOnMachines: SystemTest = {
     const keys = { AWS_ACCESS_KEY_ID: MINIO_KEYS.accessKeyId, AWS_SECRET_ACCESS_KEY: MINIO_KEYS.secretAccessKey }
     writeFileSync(
       join(dir, "init.json"),
-      await meridian(dir, ["init", ...layout, "--bucket-credentials=env", "--json"], keys)
+      await meridian(
+        dir,
+        ["init", ...layout, `--postgres-version=${postgresVersion()}`, "--bucket-credentials=env", "--json"],
+        keys
+      )
     )
     await run(join(deploymentIn(dir), "systemd/pack-program.sh"), [machine()], { deadlineMs: 300_000 })
     await runInOwnNetwork(context, "../init/machines.ts", dir, join(dir, "machines.log"))

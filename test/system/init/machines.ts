@@ -1,11 +1,12 @@
 /**
- * Runs the commands that `meridian init` has printed against three simulated machines, kills the home region under load,
- * and replaces its machine. init.ts runs this program in a network of its own, with a folder as its argument.
+ * Runs the commands that `meridian init` has printed against three simulated machines. Under load, it upgrades Patroni,
+ * kills the home region, and replaces its machine. init.ts runs this program in a network of its own, with a folder as its
+ * argument.
  *
  * The scripts and units run unchanged. ssh, apt and systemd are stand-ins (test/peers/postgres/machine).
  */
 import { strict as assert } from "node:assert"
-import { appendFileSync, mkdirSync, readFileSync, renameSync, symlinkSync, writeFileSync } from "node:fs"
+import { mkdirSync, readFileSync, renameSync, symlinkSync, writeFileSync } from "node:fs"
 import { machine as cpu } from "node:os"
 import { dirname, join } from "node:path"
 import { installProgram, javaArguments } from "../../peers/apache-kafka/installation.ts"
@@ -13,7 +14,7 @@ import { type Host, run } from "../../peers/child-process.ts"
 import { kcatConsume } from "../../peers/kcat.ts"
 import { type Minio, startMinio } from "../../peers/object-stores/minio.ts"
 import { Machine } from "../../peers/postgres/machine/machine.ts"
-import { installPatroniPackages } from "../../peers/postgres/patroni.ts"
+import { installPatroniPackages, OLD_PATRONI, PINNED_PATRONI } from "../../peers/postgres/patroni.ts"
 import { TEST_AUTHORITY } from "../../samples/certificates.ts"
 import { repository } from "../../support/repository.ts"
 import { checkTokenPort } from "../../support/token-port.ts"
@@ -46,6 +47,7 @@ await checkMachines()
 
 const producers = await Promise.all((["home", "eu"] as const).map(startProducer))
 await untilFlowing()
+await upgradePatroni()
 await killHome()
 await replaceHome()
 await verifyRecords()
@@ -86,19 +88,31 @@ async function launch(host: Host): Promise<void> {
   writeFileSync(join(dir, "bin", host.address), `#!/bin/sh\nexec ${login} "$1"\n`, { mode: 0o755 })
 }
 
+function pinPatroni(requirements: string): void {
+  for (const region of REGIONS) {
+    const folder = join(deployment, "systemd/machines", hostOf(region).address)
+    writeFileSync(join(folder, "database/opt/meridian/requirements.txt"), requirements)
+  }
+}
+
 async function deployFirst(): Promise<void> {
+  pinPatroni(OLD_PATRONI)
   const startedAtMs = Date.now()
   assert.match(await type(...next), /Every machine is ready.*\bmeridian\b/s)
   say(`the ${next.length} printed commands took ${Math.round((Date.now() - startedAtMs) / 1000)} s`)
-  await untilHealthy()
+  await untilStatus(/\bdegraded\b[^]*runs Patroni 4\.0\.7/)
   assert.doesNotMatch(await type(next[0]), /starting|installing/, "a second deployment changes nothing")
 }
 
 async function untilHealthy(): Promise<void> {
-  await until("the cluster is healthy, and would survive any region", STEP_MS, async () => {
-    const status = await asAdmin("status").catch(String)
-    appendFileSync(join(dir, "status.log"), status)
-    return /^.*\bhealthy\b/.test(status) && !/may stop/.test(status)
+  await untilStatus(/^.*\bhealthy\b/)
+}
+
+async function untilStatus(pattern: RegExp): Promise<void> {
+  await until(`the status matches ${pattern}, and the cluster would survive any region`, STEP_MS, async () => {
+    await machines.get("west")!.runService("meridian-settings.service")
+    const status = await type(`MERIDIAN_PROFILE=${profile} meridian status || true`)
+    return pattern.test(status) && !/may stop/.test(status)
   })
 }
 
@@ -106,7 +120,6 @@ async function checkMachines(): Promise<void> {
   const [machine, { address }] = [machines.get("west")!, hostOf("west")]
   const shell = (script: string) => machine.run(["sh", "-c", `${script} 2>&1`])
   assert.equal(await shell("systemd-analyze verify /etc/systemd/system/*.timer /etc/systemd/system/*.service"), "")
-  await machine.runService("meridian-settings.service")
   const readable = (user: string) =>
     shell(
       `setpriv --reuid=${user} --regid=${user} --clear-groups find /etc/meridian -path '*/secrets/*' -readable 2>&- | xargs dirname | uniq`
@@ -137,6 +150,23 @@ function sayPauses(event: string, fromMs: number): void {
     ({ region, producer }) => `${longestPauseMs(producer.acknowledged, fromMs)} ms in ${region}`
   )
   say(`${event}: the longest pause was ${pauses.join(", and ")}`)
+}
+
+async function upgradePatroni(): Promise<void> {
+  const startedAtMs = Date.now()
+  pinPatroni(PINNED_PATRONI)
+  assert.deepEqual((await type(next[0])).match(/(?<=restarting the )\w+/g), ["database", "database", "database"])
+  await untilHealthy()
+  await untilFlowing()
+  sayPauses("Patroni was upgraded node by node", startedAtMs)
+  const patronictl = ["patronictl", "-c", "/etc/meridian/patroni"]
+  await until("the home region has the primary again", STEP_MS, async () => {
+    const home = machines.get("home")!
+    if (/ home .* Leader .* running /.test(await home.run([...patronictl, "list"]))) return true
+    await home.run([...patronictl, "switchover", "--candidate=home", "--force"]).catch(say)
+    return false
+  })
+  await untilHealthy()
 }
 
 async function killHome(): Promise<void> {

@@ -6,7 +6,7 @@ import { strict as assert } from "node:assert"
 import { readFileSync } from "node:fs"
 import { get } from "node:https"
 import { type Host } from "../../peers/child-process.ts"
-import { PatroniCluster } from "../../peers/postgres/patroni.ts"
+import { PatroniCluster, PINNED_PATRONI } from "../../peers/postgres/patroni.ts"
 import { sql } from "../../peers/postgres/postgres.ts"
 import { until } from "../../support/until.ts"
 import {
@@ -59,14 +59,19 @@ async function checkNewCluster(): Promise<void> {
     const [row] = await sql(cluster.urlOf(home), "SHOW synchronous_standby_names")
     return row!["synchronous_standby_names"] === "ANY 1 (eu,west)"
   })
-  assert.match(cluster.machineOf(home).read("/dev/watchdog")!, /timeout=15\n/, "the primary has armed its watchdog")
+  assert.equal(cluster.machineOf(home).watchdog!.timeoutMs, 15_000, "the primary has armed its watchdog")
   const { status, journal } = await cluster.report(home)
   assert(status["disk_percent"]! > 0 && journal !== undefined, "a node reports its disk and its journal")
-  await cluster.changeSettings({ maximum_lag_on_failover: null, check_timeline: null })
+  const parameters = { "meridian.patroni_version": null }
+  await cluster.changeSettings({ maximum_lag_on_failover: null, check_timeline: null, postgresql: { parameters } })
   await until("a node adds the settings that an older cluster lacks", async () => {
     await cluster.report(west)
     const settings = await cluster.changeSettings({ ttl: 20 })
     return settings["maximum_lag_on_failover"] === 2 ** 40 && settings["check_timeline"] === true
+  })
+  await until("a node records the version of Patroni", async () => {
+    const [row] = await sql(cluster.urlOf(home), "SELECT current_setting('meridian.patroni_version', true) AS version")
+    return PINNED_PATRONI.includes(`patroni==${String(row!["version"])} `)
   })
   say("three empty machines have formed a cluster")
 }
@@ -113,13 +118,13 @@ async function checkAuthentication(): Promise<void> {
 /** etcd stays available, so Patroni keeps the primary and could let it commit alone. */
 async function checkStrictCommits(): Promise<void> {
   const url = cluster.urlOf(home)
+  const countWarnings = (): number =>
+    readFileSync(cluster.machineOf(home).logFile, "utf8").split("No active replication connections").length
+  const warningsBefore = countWarnings()
   await resetConnectionsBetweenRegions(POSTGRES_PORT)
   // The primary notices the loss of its standbys when it sends WAL.
   await sql(url, "SET synchronous_commit = local", "CREATE TABLE strict_commits ()")
-  await until("Patroni has removed both standbys from the quorum", async () => {
-    const [row] = await sql(url, "SHOW synchronous_standby_names")
-    return !/eu|west/.test(String(row!["synchronous_standby_names"]))
-  })
+  await until("Patroni has noticed that no standby is left", () => countWarnings() > warningsBefore)
   await checkCommitWaits(url, "INSERT INTO strict_commits DEFAULT VALUES")
   say("without a standby, a commit waits")
 }

@@ -29,9 +29,11 @@ const QUIET_MS = 1_500
 const EARLY_MS = 14_000
 /** A watcher would have released the key after this time. */
 const SILENCE_MS = 5_000
+/** An armed watchdog that is not fed has expired after this time. */
+const WATCHDOG_MS = 17_000
 const PROGRAMS = {
   etcd: /^etcd\0/,
-  patroni: /\0patroni\0/,
+  patroni: /\/bin\/patroni\0/,
   postgres: /postgres(:|\0-D)/,
   watcher: /early_failover\.py/
 }
@@ -130,16 +132,8 @@ const TRAPS: Record<string, Trap> = {
     })
   },
 
-  // Its Patroni still votes, but sees no change of the leader key, and so keeps it pointed at the old primary.
   "a standby confirms commits of the old primary after the election": async (primary, near, far) => {
-    await signal(far, "SIGSTOP", "etcd")
-    await until("etcd's leader is at the other standby", async () => (await onNode(near, IS_ETCD_LEADER)) === "True")
-    const elected = untilLogged("may still run")
-    await signal(primary, "SIGSTOP", "postgres", "patroni")
-    // The watcher beside the frozen etcd member gives no verdict.
-    await sleep(1_000)
-    assert.equal(await onNode(near, "print(release_leader_key(keys, 0))"), "True")
-    await elected
+    await electWithoutFollower(primary, near, far)
     await sleep(2_000)
     await signal(primary, "SIGCONT", "postgres")
     await untilCommit((region) => region === primary)
@@ -147,6 +141,48 @@ const TRAPS: Record<string, Trap> = {
     await signal(far, "SIGCONT", "etcd")
     await untilCommit((region) => region !== primary)
     await signal(primary, "SIGCONT", "patroni")
+  },
+
+  "Patroni's settings change while the script fences": async (primary, near, far) => {
+    await electWithoutFollower(primary, near, far)
+    const printSource = "print(query(connect(REGION), 'SHOW primary_conninfo'))"
+    const untilFenced = () =>
+      until("the winner has no source", 5_000, async () => (await onNode(near, printSource)) === "('',)")
+    await untilFenced()
+    const runTimer = "import runpy; runpy.run_module('update_settings', run_name='__main__')"
+    const isUnchanged = "print(read_keys().revisions['config'] == keys.revisions['config'])"
+    assert.equal(await onNode(near, `${runTimer}; ${isUnchanged}`), "True", "the timer has changed a setting")
+    // An operator's `patronictl edit-config` does the same.
+    const applied = untilLogged('parameter "primary_conninfo" changed to "dbname')
+    const change = `config = keys.value('config'); config['postgresql']['parameters']['meridian.test'] = ${Date.now()}`
+    await onNode(near, `${change}; keys.change([], [put('config', config)])`)
+    await applied
+    await untilFenced()
+    await signal(far, "SIGCONT", "etcd")
+    await untilCommit((region) => region !== primary)
+    await signal(primary, "SIGCONT", "postgres", "patroni")
+  },
+
+  // Before version 5, Patroni lets the standby that lags win the election alone.
+  "the standby that confirms the commits stops while the other one lags": async (primary, near, far) => {
+    await dropPackets([primary], [far], "tcp sport 5432")
+    await sleep(1_000)
+    await untilCommit((region) => region === primary)
+    await signal(near, "SIGSTOP", "patroni")
+    await signalMatching(near, "SIGINT", /postgres\0-D/)
+    await until("commits wait only for the standby that lags", async () => {
+      const [row] = await sql(urlOf(primary), "SHOW synchronous_standby_names")
+      return row!["synchronous_standby_names"] === `ANY 1 (${far})`
+    })
+    await sleep(SILENCE_MS)
+    const countElections = () => countLogged(/promoted self to leader|i am not the healthiest node/)
+    const electionsBefore = countElections()
+    await cluster.machineOf(hostOf(primary)).powerOff()
+    await until("the standby that lags has stood for election", () => countElections() > electionsBefore)
+    await signal(near, "SIGCONT", "patroni")
+    await untilCommit((region) => region !== primary)
+    await healNetwork()
+    await cluster.machineOf(hostOf(primary)).powerOn()
   },
 
   // This is the worst that a watcher can do if it freezes between its verdict and its transaction.
@@ -162,6 +198,7 @@ const TRAPS: Record<string, Trap> = {
     assert.equal(await onNode(near, "time.sleep(5); print(release_leader_key(keys, 0))"), "False")
   },
 
+  // Before version 5, Patroni leaves the watchdog of that standby armed.
   "the script that fences freezes": async (primary, near, far) => {
     const elected = untilLogged("may still run")
     await signal(primary, "SIGSTOP", "postgres", "patroni")
@@ -170,8 +207,10 @@ const TRAPS: Record<string, Trap> = {
     for (const region of [near, far]) await signalMatching(region, "SIGSTOP", /^[^\0]*python3\0[^\0]*pre_promote\.py/)
     await signal(primary, "SIGCONT", "postgres")
     await failed
+    const expiry = sleep(WATCHDOG_MS)
     await untilCommit((region) => region !== primary)
     await signal(primary, "SIGCONT", "patroni")
+    await expiry
   }
 }
 
@@ -207,6 +246,21 @@ process.exit(0)
 
 function urlOf(region: Region): string {
   return cluster.urlOf(hostOf(region))
+}
+
+/**
+ * Lets `near` win the election after a release, and wait in the script that fences. The Patroni of `far` still votes, but
+ * sees no change of the leader key until its etcd member continues, and so keeps it pointed at the old primary.
+ */
+async function electWithoutFollower(old: Region, near: Region, far: Region): Promise<void> {
+  await signal(far, "SIGSTOP", "etcd")
+  await until("etcd's leader is at the other standby", async () => (await onNode(near, IS_ETCD_LEADER)) === "True")
+  const elected = untilLogged("may still run")
+  await signal(old, "SIGSTOP", "postgres", "patroni")
+  // The watcher beside the frozen etcd member gives no verdict.
+  await sleep(1_000)
+  assert.equal(await onNode(near, "print(release_leader_key(keys, 0))"), "True")
+  await elected
 }
 
 /** A commit has no deadline, because an acknowledgment counts however late it arrives. */
@@ -267,7 +321,7 @@ async function untilQuorum(): Promise<Region> {
   })
 }
 
-function countLogged(text: string): number {
+function countLogged(text: string | RegExp): number {
   const logs = REGIONS.map((region) => readFileSync(cluster.machineOf(hostOf(region)).logFile, "utf8"))
   return logs.join().split(text).length - 1
 }
@@ -286,17 +340,19 @@ async function withoutRelease(during: () => Promise<void>): Promise<void> {
 /** Runs Python statements with the watcher's names, and with the current `keys`. Returns the last line of the output. */
 async function onNode(region: Region, statements: string): Promise<string> {
   const program = `import sys; sys.path.insert(0, '/opt/meridian'); from early_failover import *; keys = read_keys(); ${statements}`
-  return (await cluster.machineOf(hostOf(region)).run(["python3", "-c", program])).trim().split("\n").at(-1)!
+  const command = ["setpriv", "--reuid=postgres", "--regid=postgres", "--clear-groups", "python3", "-c", program]
+  return (await cluster.machineOf(hostOf(region)).run(command)).trim().split("\n").at(-1)!
 }
 
 /** Drops packets in one direction. The writers still reach every server. */
-async function dropPackets(from: readonly Region[], to: readonly Region[]): Promise<void> {
+async function dropPackets(from: readonly Region[], to: readonly Region[], condition = ""): Promise<void> {
   const addresses = (regions: readonly Region[]): string => regions.map((region) => hostOf(region).address).join()
-  const rule = `ip saddr { ${addresses(from)} } ip daddr { ${addresses(to)} } drop`
+  const rule = `ip saddr { ${addresses(from)} } ip daddr { ${addresses(to)} } ${condition} drop`
   await run("nft", [`table ip outage { chain on_forward { type filter hook forward priority 0; ${rule}; }; }`], OPTIONS)
 }
 
 async function signal(region: Region, name: NodeJS.Signals, ...programs: Array<keyof typeof PROGRAMS>): Promise<void> {
+  if (programs.includes("patroni")) cluster.machineOf(hostOf(region)).isPatroniFrozen = name === "SIGSTOP"
   for (const program of programs)
     assert((await signalMatching(region, name, PROGRAMS[program])) > 0, `${program} does not run in ${region}`)
 }

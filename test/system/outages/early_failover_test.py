@@ -12,20 +12,22 @@ from unittest import mock
 
 sys.dont_write_bytecode = True
 sys.path.insert(0, str(Path(__file__).parents[3] / "terraform/modules/postgres-config/node"))
-sys.modules["node"] = mock.Mock(REGION="b", ADDRESSES={name: name for name in "abc"}, CONFIG={"scope": "test"})
+CONFIG = {"scope": "test", "early_failover_seconds": 5, "cluster_settings": {"check_timeline": True}}
+sys.modules["node"] = mock.Mock(REGION="b", ADDRESSES={name: name for name in "abc"}, CONFIG=CONFIG)
 sys.modules["psycopg2"] = mock.MagicMock(Error=OSError)
 
 import early_failover
 import pre_promote
-from cluster_keys import PREFIX, RELEASE, Keys, encode
-from servers import State, format_verdict
+import update_settings
+from cluster_keys import PREFIX, RELEASE, Keys, decode, encode
+from servers import WATCHER, State, format_verdict
 
 STRICT = {"synchronous_mode": "quorum", "synchronous_mode_strict": True}
 HEALTHY = {
     "leader": "a",
     "config": STRICT,
     "sync": {"leader": "a", "sync_standby": "b,c"},
-    **{f"members/{name}": {"state": "running"} for name in "abc"},
+    **{f"members/{name}": {"state": "running", "version": "5.0.0"} for name in "abc"},
 }
 LOST = State(True, 100, None, [format_verdict(100)])
 
@@ -53,24 +55,31 @@ def watch(seconds, *, other=LOST, changes={}, step=0.02, on_tick=lambda servers:
         return {call.args[1] for call in mocks["release_leader_key"].call_args_list}
 
 
-def promote(*, a=None, c=None, position=100, release={"leader": "a", "position": 100}, changes={}):
-    """Returns whether this standby has stopped receiving, and "promoted", "promoted late", "refused" or "waits"."""
-    states, pauses = {"a": a, "c": c}, []
+def promote(*, a=None, c=None, position=100, release={"leader": "a", "position": 100}, changes={}, on_pause=lambda *_: None):
+    """Returns how often this standby has stopped receiving, and "promoted", "promoted late", "refused" or "waits"."""
+    states, pauses, own = {"a": a, "c": c}, [], {"has_source": True, "position": position, "stops": 0}
+
+    def query(_, statement):
+        if statement.startswith("ALTER SYSTEM"):
+            own.update(has_source=False, stops=own["stops"] + 1)
+        if "CASE" in statement:
+            return (None if own["has_source"] else own["position"],)
+        return (own["has_source"],)
 
     def sleep(seconds):
         pauses.append(seconds)
+        on_pause(len(pauses), own, states)
         if len(pauses) > 10:
             raise TimeoutError
 
-    stop = mock.Mock(return_value=position)
     keys = make_keys(({RELEASE: release} if release else {}) | changes)
-    stand_ins = {"Server": lambda region: make_server(region, states[region]), "read_keys": lambda: keys, "stop_receiving": stop}
+    stand_ins = {"Server": lambda region: mock.Mock(region=region, state=lambda: states[region]), "read_keys": lambda: keys, "connect": mock.Mock(), "query": query}
     with mock.patch.multiple(pre_promote, time=mock.Mock(sleep=sleep), **stand_ins):
         try:
             pre_promote.main()
-            return stop.called, "promoted late" if sum(pauses) >= 1.5 else "promoted"
+            return own["stops"], "promoted late" if sum(pauses) >= 1.5 else "promoted"
         except (SystemExit, TimeoutError) as end:
-            return stop.called, "refused" if isinstance(end, SystemExit) else "waits"
+            return own["stops"], "refused" if isinstance(end, SystemExit) else "waits"
 
 
 class Release(unittest.TestCase):
@@ -135,23 +144,66 @@ class Unblocking(unittest.TestCase):
 
 class Promotion(unittest.TestCase):
     def test_without_a_release_nothing_changes(self):
-        self.assertEqual(promote(release=None), (False, "promoted"))
+        self.assertEqual(promote(release=None), (0, "promoted"))
 
     def test_the_successor_of_a_successor_does_not_wait_for_a_server_that_needs_a_rewind(self):
-        self.assertEqual(promote(changes={"sync": {"leader": "c", "sync_standby": "b"}}), (False, "promoted"))
+        self.assertEqual(promote(changes={"sync": {"leader": "c", "sync_standby": "b"}}), (0, "promoted"))
 
     def test_another_server_must_stream_from_this_one(self):
-        self.assertEqual(promote(c=State(True, 100, "b", [])), (True, "promoted"))
-        self.assertEqual(promote(a=State(True, 100, "b", [])), (True, "promoted"))
+        self.assertEqual(promote(c=State(True, 100, "b", [])), (1, "promoted"))
+        self.assertEqual(promote(a=State(True, 100, "b", [])), (1, "promoted"))
         for c in [None, State(True, 100, "a", []), State(True, 100, None, []), State(False, 100, "b", [])]:
-            self.assertEqual(promote(c=c), (True, "waits"), c)
+            self.assertEqual(promote(c=c), (1, "waits"), c)
 
     def test_a_server_that_is_ahead_does_not_count(self):
-        self.assertEqual(promote(c=State(True, 101, "b", [])), (True, "refused"))
-        self.assertEqual(promote(a=State(True, 101, "b", [])), (True, "waits"))
+        self.assertEqual(promote(c=State(True, 101, "b", [])), (1, "refused"))
+        self.assertEqual(promote(a=State(True, 101, "b", [])), (1, "waits"))
 
     def test_wal_from_after_the_release_restarts_the_quiet_period(self):
-        self.assertEqual(promote(position=101, c=State(True, 100, "b", [])), (True, "promoted late"))
+        self.assertEqual(promote(position=101, c=State(True, 100, "b", [])), (1, "promoted late"))
+
+    def test_a_fence_that_patroni_has_undone_is_repeated(self):
+        def undo(at, position):
+            def on_pause(count, own, states):
+                if count == at:
+                    own.update(has_source=True, position=position)
+                    states["c"] = State(True, position, "b", [])
+
+            return on_pause
+
+        # The fence is undone as it is set up, during the wait for a follower, and during the quiet period.
+        self.assertEqual(promote(on_pause=undo(1, 100)), (2, "promoted"))
+        self.assertEqual(promote(on_pause=undo(3, 105)), (2, "promoted late"))
+        self.assertEqual(promote(position=101, c=State(True, 100, "b", []), on_pause=undo(2, 105)), (2, "promoted late"))
+
+
+def update(changes={}, leader=State(False, None, None, [])):
+    """Returns the keys that the timer has compared and the settings that it has written, or None."""
+    keys, watched = make_keys(changes), State(True, 100, "a", [WATCHER])
+    keys.change = mock.Mock()
+    with mock.patch.multiple(update_settings, read_keys=lambda: keys, read_state=lambda region: leader if region == keys.leader else watched):
+        update_settings.main()
+    if not keys.change.called:
+        return None
+    compared, (operation,) = keys.change.call_args.args
+    return compared, json.loads(decode(operation["request_put"]["value"]))
+
+
+class Settings(unittest.TestCase):
+    def test_the_timer_adds_what_is_missing_and_keeps_the_rest(self):
+        parameters = {"work_mem": "8MB", "meridian.failover_seconds": 5, "meridian.patroni_version": "5.0.0"}
+        expected = STRICT | {"check_timeline": True, "postgresql": {"parameters": parameters}}
+        self.assertEqual(update({"config": STRICT | {"postgresql": {"parameters": {"work_mem": "8MB"}}}}), (["leader", "config"], expected))
+        self.assertIsNone(update({"config": expected | {"check_timeline": False}}))
+
+    def test_the_timer_changes_nothing_during_a_promotion(self):
+        for leader in [None, State(True, 100, None, [])]:
+            self.assertIsNone(update({"leader": "b", RELEASE: {"leader": "a", "position": 1}}, leader))
+
+    def test_the_oldest_patroni_of_all_members_is_recorded(self):
+        for member, expected in [({"version": "4.0.7"}, "4.0.7"), ({"version": "10.0.0"}, "5.0.0"), ({}, None)]:
+            _, config = update({"members/c": member})
+            self.assertEqual(config["postgresql"]["parameters"].get("meridian.patroni_version"), expected)
 
 
 unittest.main(buffer=True)

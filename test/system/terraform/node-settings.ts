@@ -1,6 +1,6 @@
 /** Checks that Terraform and TypeScript render the same configuration of the database nodes. */
 import { strict as assert } from "node:assert"
-import { writeFileSync } from "node:fs"
+import { readFileSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
 import { parse } from "yaml"
 import { renderNodeSettings } from "../../../bin/commands/init/database.ts"
@@ -23,12 +23,18 @@ export const terraformNodeSettings: SystemTest = {
     writeFileSync(join(terraform.root, MODULE, "terraform.tfvars.json"), JSON.stringify(inputs))
     await terraform.run(MODULE, ["init"])
     await terraform.run(MODULE, ["apply", "-auto-approve"])
+    const layoutFile = join(terraform.root, MODULE, "settings/layout.yaml")
+    const layout = parse(readFileSync(layoutFile, "utf8"))
+    const version = layout.postgres_version
+    writeFileSync(layoutFile, JSON.stringify({ ...layout, postgres_version: version + 1 }))
+    await terraform.run(MODULE, ["apply", "-auto-approve"])
     const scripts = JSON.parse((await terraform.run(MODULE, ["output", "-json", "start_scripts"])).stdout.toString())
     for (const [index, region] of REGIONS.entries()) {
       const written = (path: string) =>
         parse(scripts[region].split(`write ${path} << 'END_OF_FILE'`)[1].split("END_OF_FILE")[0])
       const values = { cluster: "orders", region, address: addresses[index]!, wal_mib: 5120 }
       const { etcd, bootstrap, patroni } = renderNodeSettings(values)
+      assert.equal(written("/opt/meridian/postgres-version.txt"), version, "the state keeps PostgreSQL's version")
       assert.deepEqual(written("/etc/meridian/node.json").etcd_flags, etcd)
       assert.deepEqual(written("/etc/meridian/patroni/10-cluster.yml"), {
         ...patroni,

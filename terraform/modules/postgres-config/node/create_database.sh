@@ -1,9 +1,9 @@
 #!/bin/sh
 # Creates the agents' user and database. Patroni runs this script once, with the superuser's connection string.
 set -e
-# Patroni 4.0.7 replaces this line with an invalid value until a standby streams. PostgreSQL then keeps this one, and does not commit alone.
+# Patroni sets this name only after the script. Agents can connect earlier, and must not commit without a standby.
 data=$(/opt/meridian/postgresql/psql --no-align --tuples-only --command 'SHOW data_directory' "$1")
-echo "synchronous_standby_names = 'ANY 1 (*)'" >> "$data/postgresql.conf"
+echo "synchronous_standby_names = '__patroni_strict_sync_replica_placeholder__'" >> "$data/postgresql.conf"
 exec /opt/meridian/postgresql/psql --quiet --set ON_ERROR_STOP=1 "$1" << 'END'
 SELECT FROM pg_reload_conf();
 -- There is no standby yet.

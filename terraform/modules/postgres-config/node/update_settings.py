@@ -1,25 +1,31 @@
 """Updates the settings that Patroni keeps in etcd. Patroni reads them from its file only when it creates the database.
 
-The script adds the settings that a cluster of an earlier module lacks. It also keeps meridian.failover_seconds true, which agents read
-for their forecast. It changes no other value that is set, and no change restarts PostgreSQL. If etcd or Patroni does not respond, the
-next report tries again.
+The script adds the settings that a cluster of an earlier module lacks. It also keeps two settings true that agents read for their status:
+meridian.failover_seconds and meridian.patroni_version. It changes no other value that is set, and no change restarts PostgreSQL. If etcd
+or the primary does not respond, the next run tries again.
+
+Invariant: the script writes only while the holder of the leader key is a running primary. Patroni applies a change by rewriting
+PostgreSQL's configuration, which would undo the fence of pre_promote.py.
 """
 
 import contextlib
+import re
 
 import psycopg2
 
-from cluster_keys import Keys, read_keys
-from node import ADDRESSES, CONFIG, REGION, request
+from cluster_keys import Keys, put, read_keys
+from node import ADDRESSES, CONFIG
 from servers import STATE_QUERY, WATCHER, State, connect, query
 
-FAILOVER = "meridian.failover_seconds"
+
+def read_state(region: str) -> State | None:
+    with contextlib.suppress(psycopg2.Error), contextlib.closing(connect(region)) as connection:
+        return State(*query(connection, STATE_QUERY))
+    return None
 
 
 def is_watched(region: str) -> bool:
-    with contextlib.suppress(psycopg2.Error), contextlib.closing(connect(region)) as connection:
-        return WATCHER in State(*query(connection, STATE_QUERY)).sessions
-    return False
+    return (state := read_state(region)) is not None and WATCHER in state.sessions
 
 
 def predict_failover_seconds(keys: Keys) -> int | None:
@@ -30,10 +36,23 @@ def predict_failover_seconds(keys: Keys) -> int | None:
     return CONFIG["early_failover_seconds"] if is_early else keys.ttl()
 
 
-if (keys := read_keys()) and (current := keys.value("config")):
-    changes = {name: value for name, value in CONFIG["cluster_settings"].items() if name not in current}
-    seconds = predict_failover_seconds(keys)
-    if current.get("postgresql", {}).get("parameters", {}).get(FAILOVER) != seconds:
-        changes["postgresql"] = {"parameters": {FAILOVER: seconds}}
-    if changes:
-        request(ADDRESSES[REGION], "patroni", "/config", changes, "PATCH")
+def find_oldest_patroni(keys: Keys) -> str | None:
+    """Returns None if a member does not publish its version."""
+    versions = [keys.value(name).get("version", "") for name in keys.texts if name.startswith("members/")]
+    return min(versions, key=lambda version: [int(part) for part in re.findall(r"\d+", version)], default="") or None
+
+
+def main() -> None:
+    keys = read_keys()
+    if keys is None or keys.leader not in ADDRESSES or not keys.value("config"):
+        return
+    config = CONFIG["cluster_settings"] | keys.value("config")
+    postgresql = config.setdefault("postgresql", {})
+    facts = {"meridian.failover_seconds": predict_failover_seconds(keys), "meridian.patroni_version": find_oldest_patroni(keys)}
+    postgresql["parameters"] = {name: value for name, value in (postgresql.get("parameters", {}) | facts).items() if value is not None}
+    if config != keys.value("config") and (leader := read_state(keys.leader)) is not None and not leader.is_standby:
+        keys.change(["leader", "config"], [put("config", config)])
+
+
+if __name__ == "__main__":
+    main()

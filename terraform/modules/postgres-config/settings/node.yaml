@@ -7,6 +7,7 @@
 #     region       the node's region
 #     address      the node's IPv4 address
 #     wal_mib      how much WAL the primary may keep for an unavailable node
+#     patroni      the version in node/requirements.txt
 
 # The flags of the etcd member. node/start_etcd.py adds those that depend on the state of the cluster.
 etcd:
@@ -60,6 +61,8 @@ bootstrap:
       parameters:
         # Agents read this setting for their forecast. node/update_settings.py changes it to the ttl while early failover cannot act.
         meridian.failover_seconds: 5
+        # Agents report a version that can lose commits. node/update_settings.py records the oldest one that a member runs.
+        meridian.patroni_version: "${patroni}"
         max_slot_wal_keep_size: "${wal_mib}MB"
         # This is enough for 60 agents (docs/reference/databases.md#connections).
         max_connections: 1000

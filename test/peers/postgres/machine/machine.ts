@@ -6,13 +6,14 @@
 import { chmodSync, cpSync, existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
 import { entering, type Host, run, type Running, setNiceness, start } from "../../child-process.ts"
+import { Watchdog } from "./watchdog.ts"
 
 export interface MachineOptions {
   readonly host: Host
   readonly dir: string
   /** A machine of `meridian init` calls no API of AWS. */
   readonly awsEndpoint?: string
-  /** The folder of the Python packages that the start-up script would install. */
+  /** The folder of the Python packages that apt would install, with Patroni's wheels in `wheels`. */
   readonly packages: string
 }
 
@@ -32,6 +33,9 @@ const TEST_SETTINGS = {
 
 export class Machine {
   readonly logFile: string
+  watchdog: Watchdog | undefined
+  /** A test that freezes Patroni sets this. The watchdog then spares the machine, which is the worst case for safety. */
+  isPatroniFrozen = false
   readonly #options: MachineOptions
   readonly #disk: string
   #process: Running | undefined
@@ -65,6 +69,12 @@ export class Machine {
     const options = { network: host.network, cwd: this.#disk, logFile: this.logFile }
     this.#process = start("unshare", [...NAMESPACES, ...this.#withEnvironment(boot)], options)
     setNiceness(this.#process.child, NICENESS)
+    const { child, pid } = this.#process
+    // The kernel of a frozen machine does not run either.
+    const isFrozen = (): boolean => /^State:\s+T/m.test(readFileSync(`/proc/${pid}/status`, "utf8"))
+    const watchdog = new Watchdog(join(this.#disk, "var/watchdog"), () => this.isPatroniFrozen || isFrozen())
+    this.watchdog = watchdog
+    child.once("exit", () => watchdog.close())
   }
 
   async powerOff(): Promise<void> {

@@ -26,6 +26,7 @@ it.each([
   [{ ...COMPOSE, image: "https://registry.example.com/meridian" }, "write REGISTRY/NAME"],
   [{ ...LOCAL, ...THREE_REGIONS }, "has its own regions"],
   [{ ...LOCAL, databaseUrl: HELM.databaseUrl }, "has its own regions"],
+  [{ ...COMPOSE, postgresVersion: 18 }, "applies only to the database that --target systemd installs"],
   [{ ...HELM, databaseUrl: undefined }, "the chart runs no database"],
   [{ ...HELM, machines: [...HELM.machines, "east=10.1.0.6"] }, "one --machine REGION=ADDRESS for each region"]
 ])("refuses %j", async (flags, message) => {
@@ -109,7 +110,7 @@ it("postgres can read the scripts in the database's image, whatever the user's u
 /** `responses` are the branches of a `case` over the arguments of `docker`. By default, every node is healthy, and has changed. */
 const deploy = (dir: string, responses = "", ...addresses: Array<string>) => {
   const standIns = `exec 3>&1 >&2
-    docker() { echo "$*" >&3; case "$*" in ${responses} *Health*) echo healthy ;; *--hash*) echo database new ;; esac; }
+    docker() { echo "$(printenv BUILDX_NO_DEFAULT_ATTESTATIONS) $*" >&3; case "$*" in ${responses} *Health*) echo healthy ;; *--hash*) echo database new ;; esac; }
     now=0; date() { echo $now; }; sleep() { now=$((now + 300)); }
     ssh() { echo "ssh://$1 kernel" >&3; }
     . "$0"`
@@ -132,6 +133,7 @@ it("deploy.sh starts what is missing, and then updates each agent, and then each
   const started = [...starts(NODES), "10.3.0.6 --no-recreate"]
   const steps = [...started, ...updates("agent", [...NODES, "10.3.0.6"]), ...updates("database", NODES)]
   assert.deepInclude(deploy(dir), { status: 0, steps })
+  assert.match(deploy(dir).stdout, /^1 .* --build /m, "an attestation would change the image in every build")
 
   assert.deepInclude(deploy(dir, "*//10.3.0.6*) return 1 ;;"), { status: 1, steps: [] })
   const unhealthy = deploy(dir, "*//10.2.*agent) return 1 ;;")

@@ -3,7 +3,7 @@
  * Method: the generated script runs with a stand-in for ssh. test/system/init runs the installation itself.
  */
 import { spawnSync } from "node:child_process"
-import { cpSync, mkdirSync, utimesSync, writeFileSync } from "node:fs"
+import { cpSync, mkdirSync, readFileSync, utimesSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
 import { assert, expect, it } from "vitest"
 import { temporaryDirectory } from "../../temporary-directory.ts"
@@ -38,7 +38,7 @@ const prepare = async () => {
     await init({ removed: [old], machines: [`${region}=${address}`] })
     writeFileSync(join(dir, "systemd/program-x86_64.tar.gz"), "")
   }
-  return { dir, disk, deploy, replace }
+  return { dir, disk, deploy, init, replace }
 }
 
 const install = (address: string) => `install ${address} -l admin ADDRESS=${address}`
@@ -71,6 +71,19 @@ it("lets a second database node move only after all machines have been deployed"
   await expect(replace("west", "10.2.0.5", "10.2.0.9")).rejects.toThrow("two database nodes")
   deploy([])
   await replace("west", "10.2.0.5", "10.2.0.9")
+})
+
+it("changes nothing until the deployment has the PostgreSQL that the database runs, and then keeps it", async () => {
+  const { dir, disk, deploy, init, replace } = await prepare()
+  assert.strictEqual(JSON.parse(readFileSync(join(dir, "layout.json"), "utf8")).postgresVersion, 17)
+  mkdirSync(join(disk, "var/lib/meridian/postgres"), { recursive: true })
+  writeFileSync(join(disk, "var/lib/meridian/postgres/PG_VERSION"), "18\n")
+  const refused = deploy([])
+  assert.deepInclude(refused, { status: 1, calls: [] })
+  assert.include(refused.stderr, "runs PostgreSQL 18 instead of 17: run meridian init --postgres-version 18")
+  await init({ postgresVersion: 18 })
+  await replace("eu", "10.3.0.5", "10.3.0.9")
+  assert.strictEqual(deploy([]).status, 0)
 })
 
 it("changes nothing while a node waits for a replaced machine to create the database", async () => {

@@ -11,6 +11,7 @@ import { newDeployment, THREE_REGIONS } from "./run-init.ts"
 import { startStandInAgent } from "./stand-in-agent.ts"
 
 const STAND_INS = `id() { echo 0; }; ss() { :; }; journalctl() { :; }; tar() { :; }; ln() { :; }
+apt_cache() { [ "$DOWN" = apt ] || echo 'Candidate: 1'; }
 systemctl() { echo "systemctl $*"; }
 install() { shift 7; mkdir -p "$(dirname "$2")"; cp "$1" "$2"; }
 `
@@ -19,11 +20,11 @@ REGION, ADDRESSES = "east", {"east": "10.1.0.5", "west": "10.2.0.5"}
 is_healthy = lambda address: address != os.environ["DOWN"]
 `
 
-/** Prepares the folder of a new machine without a database node. */
-const prepare = async () => {
+/** Prepares the folder of a new machine. The default has no database node. */
+const prepare = async (address = "10.1.0.6") => {
   const { dir, init, read } = newDeployment()
   await init({ ...THREE_REGIONS, machines: [...THREE_REGIONS.machines, "east=10.1.0.6"] })
-  const [root, folder] = [temporaryDirectory(), join(dir, "systemd/machines/10.1.0.6")]
+  const [root, folder] = [temporaryDirectory(), join(dir, "systemd/machines", address)]
   const write = (path: string, text: string) => {
     mkdirSync(dirname(join(root, path)), { recursive: true })
     writeFileSync(join(root, path), text, { mode: 0o755 })
@@ -31,11 +32,12 @@ const prepare = async () => {
   const { agent, redirect } = await startStandInAgent(read("topology.yaml"), read("secrets/http-token"))
   const finish = join(folder, "agent/opt/meridian/finish-agent.mjs")
   writeFileSync(finish, redirect(readFileSync(finish, "utf8")))
-  const script = read("systemd/machines/10.1.0.6/install.sh")
+  const script = read(`systemd/machines/${address}/install.sh`)
     .replaceAll(/(?<!\w)(?=\/(opt|etc|var|usr)\/)/g, root)
     .replaceAll(/"\$path(\.new)?"/g, (path) => root + path)
     .replace("agent$AGENT/machine.env", "agent/etc/meridian/agent/machine.env")
     .replaceAll("apt-get", "true")
+    .replaceAll("apt-cache", "apt_cache")
     .replace("WAIT_SECONDS=600", "WAIT_SECONDS=0")
   const meridian = '#!/bin/sh\n[ "$1 $DOWN" != "buckets bucket" ] || { echo "west does not respond"; exit 1; }\n'
   writeFileSync(join(folder, "agent/opt/meridian/meridian.sh"), meridian, { mode: 0o755 })
@@ -49,7 +51,7 @@ const prepare = async () => {
         resolve({ isDone: error === null, output: out + err })
       )
     })
-  return { root, read, write, agent, run, program: join(dir, "layout.json") }
+  return { root, folder, read, write, agent, run, program: join(dir, "layout.json") }
 }
 
 it("finishes, and deletes unused secrets, only when the agent uses the new topology", async () => {
@@ -81,4 +83,30 @@ it("works while another region is down, but then restarts no database node", asy
   const changed = await run(["--finish"], "10.2.0.5")
   assert.deepEqual([changed.isDone, changed.output.includes("systemctl")], [false, false])
   assert.include((await run(["--finish"])).output, "systemctl restart meridian-etcd")
+})
+
+it("installs changed versions on a running database node, but refuses another PostgreSQL", async () => {
+  const { folder, read, write, run, program } = await prepare("10.1.0.5")
+  write("etc/meridian/agent/machine.env", read("systemd/machines/10.1.0.5/agent/etc/meridian/agent/machine.env"))
+  write("opt/meridian/started/database", "earlier")
+  write("etc/meridian/patroni/20-memory.yml", "")
+  writeFileSync(join(folder, "database/opt/meridian/install_database.sh"), "")
+  const refusalOf = async (down?: string) => {
+    const { isDone, output } = await run([program], down)
+    assert.deepEqual([isDone, /systemctl|installing PostgreSQL/.test(output)], [false, false])
+    return output
+  }
+  write("var/lib/meridian/postgres/PG_VERSION", "18\n")
+  assert.include(await refusalOf(), "runs PostgreSQL 18 instead of 17: run meridian init --postgres-version 18")
+  write("var/lib/meridian/postgres/PG_VERSION", "17\n")
+  assert.include(await refusalOf("apt"), "apt has no PostgreSQL 17")
+
+  const isInstalled = async () => {
+    const { isDone, output } = await run([program])
+    assert(isDone && !output.includes("meridian-patroni"), output)
+    return output.includes("installing PostgreSQL, Patroni and etcd")
+  }
+  assert.deepEqual([await isInstalled(), await isInstalled()], [true, false])
+  write("opt/meridian/requirements.txt", "patroni==4.0.7")
+  assert.isTrue(await isInstalled())
 })

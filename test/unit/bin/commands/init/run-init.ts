@@ -33,6 +33,7 @@ export const newDeployment = () => {
     image: undefined,
     cluster: undefined,
     databaseUrl: undefined,
+    postgresVersion: undefined,
     ...lists
   } as const
   const read = (path: string): string => readFileSync(join(dir, path), "utf8")
