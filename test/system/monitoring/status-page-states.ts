@@ -172,8 +172,9 @@ async function checkNames(page: Page): Promise<void> {
   await shows(page, "#consumer-groups tbody", SIMILAR[0])
   await shows(page, "#consumer-groups tbody", SIMILAR[1])
   await shows(page, "#consumer-groups tbody", `${LONG.slice(0, 32)}…${LONG.slice(-32)}`)
-  await isTrue(page, `${rectOf("#consumer-groups tbody tr:last-child")}.height < 160`, "a long name leaves its row low")
-  await click(page, "#consumer-groups tbody tr:last-child .select")
+  const row = `#consumer-groups tbody tr:has([title="${LONG}"])`
+  await isTrue(page, `${rectOf(row)}.height < 160`, "a long name leaves its row low")
+  await click(page, `${row} .select`)
   await shows(page, "#consumer-groups tbody", LONG)
   await assertFits(page, "a long name")
 }
@@ -204,9 +205,10 @@ async function checkShareGroup(page: Page): Promise<void> {
 }
 
 async function checkPartitions(page: Page): Promise<void> {
-  await click(page, "#consumer-groups tr:nth-child(2) .select")
+  // The three rebalancing groups come first.
+  await click(page, "#consumer-groups tr:last-child .select")
   await shows(page, "#consumer-groups .opened", "does not report lag by partition")
-  await click(page, "#consumer-groups .select")
+  await click(page, "#consumer-groups tr:nth-child(4) .select")
   await shows(page, "#consumer-groups tbody", "1.5k 5 min")
   await shows(page, "#consumer-groups .opened tbody", `${MARKUP} 4`)
   await shows(page, "#consumer-groups .pager", "2 more are not listed")
