@@ -7,6 +7,7 @@
  */
 import { ENVIRONMENT, NODE_FLAGS } from "./launcher/process-settings.mjs"
 import { queryHealth, plainHealthFlags } from "./commands/health/probe.ts"
+import { watchStandardStreams } from "./process/standard-streams.ts"
 
 /** The image build substitutes this value. */
 declare const PROGRAM_FILE: string
@@ -18,9 +19,10 @@ if (health === undefined) {
   const { execPath } = process
   process.execve!(execPath, [execPath, ...NODE_FLAGS, PROGRAM_FILE, ...args], { ...ENVIRONMENT, ...process.env })
 } else {
-  void queryHealth(health).then(({ isHealthy, text }) => {
-    if (isHealthy) process.stdout.write(`${text}\n`)
-    else process.stderr.write(`meridian: ${text}\n`)
-    process.exitCode = isHealthy ? 0 : 1
-  })
+  const fail = (text: string): void => {
+    process.stderr.write(`meridian: ${text}\n`)
+    process.exitCode = 1
+  }
+  watchStandardStreams(({ failure }) => failure === undefined || fail(failure))
+  void queryHealth(health).then(({ isHealthy, text }) => (isHealthy ? process.stdout.write(`${text}\n`) : fail(text)))
 }

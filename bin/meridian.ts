@@ -4,6 +4,7 @@
  * Commands import their code only when they run, so that `--version` and `--help` are fast. An error that the caller
  * can fix (flags, files, ports) produces one line on standard error and exit code 2. Any other failure has exit code 1.
  * A command that runs until it is stopped exits with 0 when it receives a signal or its parent process exits.
+ * No command exits with 0 after a failed write to standard output or standard error.
  */
 import * as NodeServices from "@effect/platform-node/NodeServices"
 import { Cause, Effect, Exit, Option } from "effect"
@@ -17,6 +18,7 @@ import { programLimits } from "./limits.ts"
 import { CommandFailed, invalid } from "./process/command-failed.ts"
 import { writeErrorLine } from "./process/error-line.ts"
 import { endProcess, stopRequest } from "./process/process-end.ts"
+import { watchStandardStreams } from "./process/standard-streams.ts"
 import { mistakesText, singleDashProblem } from "./process/usage-error.ts"
 import { readVersionText, version } from "./version.ts"
 
@@ -66,8 +68,20 @@ const main = (): void => {
     writeErrorLine(defectText(error instanceof Error ? (error.stack ?? error.message) : String(error)))
     process.exit(1)
   })
+  let hasWriteFailed = false
+  // If the reader has left, a finite command still finishes its work, so that its exit code is true.
+  watchStandardStreams(({ isStandardOutput, failure }) => {
+    if (failure !== undefined) {
+      hasWriteFailed = true
+      writeErrorLine(running.canChange ? `${failure}. The command may have taken effect` : failure)
+    }
+    if (stoppedAtMs !== undefined) return
+    if (failure === undefined ? running.isEndless : isStandardOutput) stop("the loss of its output")
+  })
+  let stoppedAtMs: number | undefined
   const fiber = Effect.runFork(
-    runCommandLine(process.argv.slice(2)).pipe(
+    // The command starts after this function has returned, because its first write may already call `stop`.
+    Effect.andThen(Effect.yieldNow, runCommandLine(process.argv.slice(2))).pipe(
       Effect.provide(NodeServices.layer),
       Effect.provideService(CliOutput.Presenter, presenter),
       Effect.provideService(CliConfig.CliConfig, {
@@ -75,7 +89,6 @@ const main = (): void => {
       })
     )
   )
-  let stoppedAtMs: number | undefined
   const stop = (by: string): void => {
     stopRequest.by ??= by
     const nowMs = performance.now()
@@ -89,14 +102,10 @@ const main = (): void => {
   // it.
   process.on("disconnect", () => stop("the exit of its parent process"))
   process.channel?.unref()
-  // `meridian … | head` is not an error. A command that runs until stopped exits cleanly when its terminal closes.
-  const onLostOutput = (error: NodeJS.ErrnoException): void => {
-    if (!running.isEndless) endProcess(error.code === "EPIPE" ? 0 : 1)
-    else if (stoppedAtMs === undefined) stop("the closing of its output")
-  }
-  process.stdout.on("error", onLostOutput)
-  process.stderr.on("error", onLostOutput)
-  fiber.addObserver((exit) => endProcess(exitCodeOf(exit)))
+  fiber.addObserver((exit) => {
+    const code = exitCodeOf(exit)
+    endProcess(hasWriteFailed && code !== 2 ? 1 : code)
+  })
 }
 
 main()

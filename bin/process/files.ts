@@ -1,29 +1,23 @@
 /** File system access for commands. Failures are described in words. */
 import { readFile } from "node:fs/promises"
-import { mkdirSync, readFileSync, statSync } from "node:fs"
+import {
+  closeSync,
+  fsyncSync,
+  mkdirSync,
+  openSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  statSync,
+  writeFileSync
+} from "node:fs"
 import { dirname, relative } from "node:path"
 import { Effect, Option, Schema } from "effect"
 import { fileText } from "#regions/topology/file-text.ts"
 import { type CommandFailed, invalid } from "./command-failed.ts"
+import { explainFileError } from "./file-error.ts"
 
-const WORDS: Readonly<Record<string, string>> = {
-  ENOENT: "there is no such file or directory",
-  EACCES: "permission denied",
-  EPERM: "operation not permitted",
-  EROFS: "the file system is read-only",
-  EISDIR: "it is a directory",
-  ENOTDIR: "a part of the path is not a directory",
-  EEXIST: "a file with that name already exists",
-  ENOSPC: "no space left",
-  EDQUOT: "the quota is used up",
-  ENAMETOOLONG: "the name is too long",
-  ELOOP: "too many symbolic links"
-}
-
-export const explainFileError = (error: unknown): string => {
-  const { code, message } = error as NodeJS.ErrnoException
-  return WORDS[code ?? ""] ?? message
-}
+export { explainFileError }
 
 /**
  * Reads a file that a user has written. If it is not UTF-8 text, the error explains how to fix it. `what` describes the
@@ -43,6 +37,28 @@ export const readTextFile = (file: string, what: string): Effect.Effect<string, 
 export const readJsonFile = <A>(file: string, schema: Schema.Codec<A>): A | undefined => {
   const text = Option.liftThrowable(() => readFileSync(file, "utf8"))()
   return Option.getOrUndefined(Option.flatMap(text, Schema.decodeUnknownOption(Schema.fromJsonString(schema))))
+}
+
+/** Creates a file that must not exist. If the write fails, no file remains that a later run could take for complete. */
+export const createFile = (path: string, text: string, mode?: number): void => {
+  const descriptor = openSync(path, "wx", mode)
+  try {
+    writeFileSync(descriptor, text)
+    fsyncSync(descriptor)
+  } catch (error) {
+    rmSync(path)
+    throw error
+  } finally {
+    closeSync(descriptor)
+  }
+}
+
+/** Creates or replaces a file atomically. If the write fails, the previous file remains. */
+export const replaceFile = (path: string, text: string, mode?: number): void => {
+  const temporary = `${path}.new`
+  rmSync(temporary, { force: true })
+  createFile(temporary, text, mode)
+  renameSync(temporary, path)
 }
 
 /** Shortens a path inside the working directory to a relative path. */

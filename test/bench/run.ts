@@ -12,6 +12,7 @@ import { availableParallelism, cpus, tmpdir } from "node:os"
 import { basename, join } from "node:path"
 import { parseArgs } from "node:util"
 import { pathToFileURL } from "node:url"
+import { watchStandardStreams } from "../../bin/process/standard-streams.ts"
 import { kafkaMissing } from "../peers/apache-kafka/installation.ts"
 import { killAll, run } from "../peers/child-process.ts"
 import { apis } from "./apis/apis.ts"
@@ -222,8 +223,15 @@ function figuresOf(result: unknown): Figures {
   return typeof result === "object" && result !== null ? (result as Figures) : {}
 }
 
+watchStandardStreams(({ failure }) => {
+  if (failure === undefined) return
+  console.error(failure)
+  process.exitCode = 1
+})
+
 try {
-  process.exitCode = await main()
+  const code = await main()
+  process.exitCode ||= code
 } finally {
   killAll()
 }

@@ -6,7 +6,6 @@
  * the verification passed.
  */
 import { join, resolve } from "node:path"
-import { writeFileSync } from "node:fs"
 import { Cause, Effect, Option } from "effect"
 import * as TcpConnector from "#backends/network/tcp-connector.ts"
 import { type ClientSecurity } from "#core/client/security.ts"
@@ -16,7 +15,7 @@ import { readClusterTarget } from "../shared/cluster-target.ts"
 import { jsonText, quietly, report as printReport, WantsJson } from "../shared/output.ts"
 import { type CommandFailed, failed, invalid } from "../../process/command-failed.ts"
 import { failureText } from "../shared/failure-text.ts"
-import { explainFileError, makeDirectories, shownPath } from "../../process/files.ts"
+import { explainFileError, makeDirectories, replaceFile, shownPath } from "../../process/files.ts"
 import { openDeployment } from "./deployment.ts"
 import type { DrillFlags } from "./flags.ts"
 import { drillLimits } from "./limits.ts"
@@ -272,8 +271,8 @@ const writeReports = (directory: string, report: DrillReport | AbortedReport): E
       // A name looks like `2026-12-23T04-05-06-us-east-1`.
       const time = report.startedAt.slice(0, 19).replaceAll(":", "-")
       const name = join(directory, `${time}-${report.region.replace(/[^\w.-]/g, "_")}`)
-      writeFileSync(`${name}.json`, jsonText(report))
-      writeFileSync(`${name}.html`, report.verdict === "broken off" ? abortedPage(report) : reportPage(report))
+      replaceFile(`${name}.json`, jsonText(report))
+      replaceFile(`${name}.html`, report.verdict === "broken off" ? abortedPage(report) : reportPage(report))
       return [`${name}.html`, `${name}.json`].map((file) => `  report  ${shownPath(file)}\n`).join("")
     },
     catch: (error) => failed(`could not write the report to ${directory}: ${explainFileError(error)}`)

@@ -1,9 +1,16 @@
 /** Reads and writes the directory of a deployment. */
-import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs"
+import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs"
 import { dirname, join } from "node:path"
 import { Effect } from "effect"
 import { type CommandFailed, invalid } from "../../process/command-failed.ts"
-import { explainFileError, makeDirectories, readJsonFile, readTextFile } from "../../process/files.ts"
+import {
+  createFile,
+  explainFileError,
+  makeDirectories,
+  readJsonFile,
+  readTextFile,
+  replaceFile
+} from "../../process/files.ts"
 import { jsonText } from "../shared/output.ts"
 import { type Deployment, type Saved, TOPOLOGY_FILE } from "./deployment.ts"
 import { Layout } from "./layout.ts"
@@ -49,6 +56,16 @@ export const readSecrets = Effect.fnUntraced(function* (dir: string) {
   return secrets
 })
 
+/** Creates all new secrets or none, because the next run would keep a key whose certificate could not be written. */
+const createSecrets = (folder: string, { added }: Secrets): void => {
+  using undo = new DisposableStack()
+  for (const [name, text] of added) {
+    createFile(join(folder, name), text, MODES.secret)
+    undo.defer(() => rmSync(join(folder, name)))
+  }
+  undo.move()
+}
+
 /** Replaces the target's folder. Each step can be repeated, so the next run completes one that was interrupted. */
 export const writeDirectory = (
   dir: string,
@@ -60,16 +77,14 @@ export const writeDirectory = (
     const write = ({ path, text, kind = "public" }: OutputFile): void => {
       const file = join(dir, path)
       makeDirectories(dirname(file))
-      writeFileSync(`${file}.new`, text, { mode: MODES[kind] })
-      renameSync(`${file}.new`, file)
+      replaceFile(file, text, MODES[kind])
     }
     makeDirectories(dir)
     mkdirSync(join(dir, SECRETS_FOLDER), { recursive: true, mode: 0o700 })
     const ignored = readFileSync(join(dir, ".gitignore"), { encoding: "utf8", flag: "a+" }).split(/\r?\n/)
     for (const name of [SECRETS_FOLDER, CLIENT_FILE, layout.target])
       if (!ignored.includes(`/${name}`)) writeFileSync(join(dir, ".gitignore"), `\n/${name}\n`, { flag: "a" })
-    for (const [name, text] of secrets.added)
-      writeFileSync(join(dir, SECRETS_FOLDER, name), text, { mode: MODES.secret, flag: "wx", flush: true })
+    createSecrets(join(dir, SECRETS_FOLDER), secrets)
     write({ path: TOPOLOGY_FILE, text: topologyText })
     write({ path: CLIENT_FILE, text: clientText, kind: "secret" })
     write({ path: LAYOUT_FILE, text: jsonText(layout) })

@@ -6,12 +6,12 @@
  * the advertised host. Certificates from any other CA are left alone.
  */
 import { X509Certificate } from "node:crypto"
-import { existsSync, mkdirSync, readFileSync, renameSync, writeFileSync } from "node:fs"
+import { existsSync, mkdirSync, readFileSync } from "node:fs"
 import { join } from "node:path"
 import { Clock, Effect } from "effect"
 import { programLimits } from "../../limits.ts"
 import { invalid } from "../../process/command-failed.ts"
-import { explainFileError } from "../../process/files.ts"
+import { explainFileError, replaceFile } from "../../process/files.ts"
 import { type Certificate, issueCertificate } from "../../security/certificate-authority.ts"
 import { isForHost } from "../../security/certificate-check.ts"
 import { LOOPBACK } from "./plan.ts"
@@ -56,7 +56,6 @@ const make = (folder: string, agentHosts: ReadonlyArray<string>, nowMs: number):
 
 /** The certificate is written last and atomically, so that after a crash both files are created again. */
 const write = (path: string, { cert, key }: Certificate): void => {
-  writeFileSync(`${path}.key`, key, { mode: 0o600 })
-  writeFileSync(`${path}.new`, cert)
-  renameSync(`${path}.new`, `${path}.crt`)
+  replaceFile(`${path}.key`, key, 0o600)
+  replaceFile(`${path}.crt`, cert)
 }

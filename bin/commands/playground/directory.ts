@@ -9,7 +9,7 @@
  * starts, so that a mistake produces one error line.
  */
 import { randomBytes } from "node:crypto"
-import { chmodSync, existsSync, readdirSync, renameSync, writeFileSync } from "node:fs"
+import { chmodSync, existsSync, readdirSync } from "node:fs"
 import { dirname, join, resolve, sep } from "node:path"
 import { Effect, Logger, Redacted } from "effect"
 import { logEvent } from "#core/telemetry/log-events.ts"
@@ -19,7 +19,7 @@ import { type Topology } from "#regions/topology/topology.ts"
 import { causeText } from "#core/model/text/cause-text.ts"
 import { isPostgresUrl, parsePostgresUrl, type PostgresLocation } from "#regions/topology/postgres-url.ts"
 import { type CommandFailed, invalid } from "../../process/command-failed.ts"
-import { explainFileError, makeDirectories, readTextFile } from "../../process/files.ts"
+import { createFile, explainFileError, makeDirectories, readTextFile, replaceFile } from "../../process/files.ts"
 import { parseTopologyText } from "../../process/topology-file.ts"
 import { openPostgres } from "../../stores/metadata-database.ts"
 import { SHARD } from "../shared/offline-log.ts"
@@ -86,13 +86,10 @@ export const makeMissing = Effect.fnUntraced(function* (
   }
   const tokenFile = join(dirname(file), PLAYGROUND_TOKEN_FILE)
   if (hasOwnToken(topology) && !existsSync(tokenFile))
-    yield* making(tokenFile, () => writeFileSync(tokenFile, `${randomBytes(32).toString("hex")}\n`, { mode: 0o600 }))
+    yield* making(tokenFile, () => createFile(tokenFile, `${randomBytes(32).toString("hex")}\n`, 0o600))
   if (newText === undefined) return
-  yield* making(file, () => {
-    // The file may contain a password.
-    writeFileSync(`${file}.new`, newText, { mode: 0o600 })
-    renameSync(`${file}.new`, file)
-  })
+  // The file may contain a password.
+  yield* making(file, () => replaceFile(file, newText, 0o600))
 })
 
 /**

@@ -28,8 +28,8 @@ interface Definition<Config extends Command.Command.Config, Result, R> {
   readonly run: (flags: Flags<Config>) => Promise<Effect.Effect<Result, CommandFailed, R>>
 }
 
-/** Records whether the current command is endless. */
-export const running = { isEndless: false }
+/** Records whether the current command is endless, and whether it can change something. */
+export const running = { isEndless: false, canChange: false }
 
 /** Defines a command that runs other programs or servers, and has no result of its own. */
 export const processCommand = <const Config extends Command.Command.Config, R = never>(
@@ -39,6 +39,7 @@ export const processCommand = <const Config extends Command.Command.Config, R = 
   Command.make(name, flags, (values) =>
     Effect.promise(() => {
       running.isEndless = isEndless?.(values) ?? false
+      running.canChange = changes !== "nothing" && !running.isEndless
       // Source maps are enabled only now, because they would slow down the start.
       process.setSourceMapsEnabled(true)
       return run(values)
