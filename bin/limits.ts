@@ -17,6 +17,8 @@ export const programLimits = {
   /** `meridian topic consume` waits longer, so that it survives the loss of a region. */
   consumeRequestMs: 60_000,
   consumedPartitionBytes: 8 * MiB,
+  /** The most offsets that the search for `--last` keeps in memory, for all partitions together. */
+  lastOffsetsKept: 1_000_000,
   /** `meridian topic produce`: the size of a batch, which is below the default of `max.message.bytes`, and of a line. */
   producedBatchBytes: 960 * KiB,
   producedLineBytesMax: 64 * MiB,

@@ -3,6 +3,7 @@ import { Context, Effect, Logger, type Scope } from "effect"
 import { escapeInvisible } from "#core/model/text/user-text.ts"
 import { programLimits } from "../../limits.ts"
 import { type CommandFailed, failed } from "../../process/command-failed.ts"
+import { type StandardStream, writeTo } from "../../process/standard-streams.ts"
 
 /** Runs a command without a logger, because its result contains everything that the user needs. */
 export const quietly = <A>(command: Effect.Effect<A, CommandFailed, Scope.Scope>): Effect.Effect<A, CommandFailed> =>
@@ -12,11 +13,14 @@ export const quietly = <A>(command: Effect.Effect<A, CommandFailed, Scope.Scope>
 export const WantsJson = Context.Reference<boolean>("meridian/bin/commands/WantsJson", { defaultValue: () => false })
 
 /**
- * Writes the text with its invisible characters escaped, even if the text is JSON. Completes only after the text is
- * written, because a process that exits earlier would truncate its output in a pipe.
+ * Completes only after the bytes are written, because a process that exits earlier would truncate its output in a pipe.
+ * If the write fails, bin/meridian.ts interrupts the command and reports the reason.
  */
-const write = (stream: NodeJS.WriteStream, text: string): Effect.Effect<void> =>
-  Effect.callback((resume) => void stream.write(escapeInvisible(text), () => resume(Effect.void)))
+const writeBytes = (stream: StandardStream, bytes: string | Buffer): Effect.Effect<void> =>
+  Effect.callback((resume) => writeTo(stream, bytes, () => resume(Effect.void)))
+
+/** Writes the text with its invisible characters escaped, even if the text is JSON. */
+const write = (stream: StandardStream, text: string): Effect.Effect<void> => writeBytes(stream, escapeInvisible(text))
 
 /** Prints text for a person. With `--json` it goes to standard error, so that standard output has only the result. */
 export const print = (text: string): Effect.Effect<void> =>
@@ -62,8 +66,8 @@ export const report = reporter(jsonText)
 export const reportOnOneLine = reporter((result) => `${JSON.stringify(result)}\n`)
 
 /** Prints a part of the result unchanged. The caller must escape what goes to a terminal. */
-export const reportBytes = (parts: ReadonlyArray<Buffer>): Effect.Effect<Reported> =>
-  Effect.callback((resume) => void process.stdout.write(Buffer.concat(parts), () => resume(Effect.succeed("reported"))))
+export const reportBytes = (bytes: Buffer): Effect.Effect<Reported> =>
+  Effect.as(writeBytes(process.stdout, bytes), "reported")
 
 /** Returns the last line of a dry run's text, or nothing for a real run. */
 export const dryRunNote = (isDryRun: boolean): string => (isDryRun ? "nothing was changed (--dry-run)\n" : "")

@@ -139,14 +139,15 @@ const consumeFlags = {
     Flag.withDescription("Partition to read; may be repeated (default: all)")
   ),
   offset: optional(wholeNumber("offset", 0), "Start at this offset of one partition (default: the earliest)"),
-  last: optional(wholeNumber("last", 0), "Start this many offsets before the end of each partition"),
-  sinceMs: optional(time("since"), "Start at this time, such as 2027-01-09T14:30Z, or this long ago, such as 15m"),
-  untilMs: optional(time("until"), "Stop at the first record of each partition that has this time, or a later one"),
+  last: optional(wholeNumber("last", 0), "Print only this many records from the end of each partition"),
+  sinceMs: optional(time("since"), "Print only the records from this time on, such as 2027-01-09T14:30Z or 15m"),
+  untilMs: optional(time("until"), "Print only the records before this time"),
   key: optional(text("key"), "Print only the records with this key"),
   count: optional(wholeNumber("count", 1), "Stop after this many records"),
   follow: toggle("follow", "Wait for new records at the end"),
   readUncommitted: toggle("read-uncommitted", "Also print the records of open and aborted transactions"),
   keySeparator,
+  raw: toggle("raw", "Also print the records that a line cannot represent, such as tombstones, to a pipe or file"),
   verbose: toggle("verbose", "Print the partition, offset, time, key and headers before each value"),
   ...clusterFlags
 }

@@ -43,7 +43,12 @@ const run = async (line: string, ...input: ReadonlyArray<string | Buffer>) => {
     )
     .finally(() => spies.forEach((spy) => spy.mockRestore()))
   const bytes = Buffer.concat(stdout!)
-  return { bytes, text: bytes.toString(), notes: Buffer.concat(stderr!).toString() + failure }
+  return {
+    bytes,
+    text: bytes.toString(),
+    notes: Buffer.concat(stderr!).toString() + failure,
+    hasFailed: failure !== ""
+  }
 }
 const text = async (line: string) => (await run(line)).text
 const notes = async (line: string, ...input) => (await run(line, ...input)).notes
@@ -133,6 +138,64 @@ it("hides open and aborted transactions unless asked, and says so", async () => 
   assert.strictEqual(committed.text, "commit\n")
   assert.include(committed.notes, "an open transaction hides the records from offset 4")
   assert.strictEqual(await text("topic consume txn --read-uncommitted"), "abort\ncommit\nopen\n")
+  for (const count of [1, 2, 9]) {
+    const last = await run(`topic consume txn --last ${count}`)
+    assert.strictEqual(last.text, "commit\n")
+    assert.match(last.notes, /^partition 0: an open transaction hides the records from offset 4.*\n$/)
+  }
+  assert.strictEqual(await text("topic consume txn --last 2 --read-uncommitted"), "commit\nopen\n")
+  assert.strictEqual(await text("topic consume txn --last 1 --follow --count 1"), "commit\n")
+})
+
+const produceJson = (topic: string, ...written) =>
+  run(`topic produce ${topic} --format json`, written.map((each) => JSON.stringify(each)).join("\n"))
+
+it("--last counts the selected records of each partition", async () => {
+  await run("topic create tails --partitions 3")
+  const keys = ["rare", "rare", "rare", ...Array(40).fill("other")]
+  await produceJson("tails", ...keys.map((key, at) => ({ key, value: `${at}`, partition: 0 })))
+  await produceJson("tails", { key: "rare", value: "x", partition: 1 })
+  assert.strictEqual(await text("topic consume tails --last 2"), "41\n42\nx\n")
+  assert.strictEqual(await text("topic consume tails --last 2 --key rare"), "1\n2\nx\n")
+  assert.strictEqual(await notes("topic consume tails --last 0"), "no records\n")
+})
+
+it("a time window has exactly its records, although the timestamps are not in order", async () => {
+  await run("topic create clocks")
+  const now = Date.now()
+  const produceAges = (...ages) =>
+    produceJson("clocks", ...ages.map((age) => ({ value: `${age}`, timestamp: now - age * 60_000 })))
+  await produceAges(60, 5, 40)
+  await produceAges(90)
+  await produceAges(35, 10, 50, 30)
+  for (const [flags, expected] of [
+    ["--since 45m --until 20m", "40 35 30"],
+    ["--since 45m", "5 40 35 10 30"],
+    ["--until 45m", "60 90 50"],
+    ["--until 45m --last 2", "90 50"],
+    [`--since ${now - 40 * 60_000} --until ${now - 30 * 60_000}`, "40 35"]
+  ]) {
+    assert.strictEqual((await text(`topic consume clocks ${flags}`)).trim().replaceAll("\n", " "), expected, flags)
+  }
+  assert.include(await notes("topic consume clocks --since 20m --until 45m"), "must not be later")
+})
+
+it("lines with keys end before a tombstone, and values alone get a note", async () => {
+  await run("topic create users")
+  await produceJson("users", { key: "ann", value: "" }, { key: "ann", value: null }, { key: "bob", value: "a\nb" })
+  const keyed = await run("topic consume users --key-separator :")
+  assert.deepInclude(keyed, { text: "ann:\n", hasFailed: true })
+  assert.match(keyed.notes, /offset 1 of partition 0 is a tombstone.*--json.*--raw/)
+  const raw = await run("topic consume users --key-separator : --raw")
+  assert.deepInclude(raw, { text: "ann:\nann:\nbob:a\nb\n", notes: "" })
+  const values = await run("topic consume users --partition 0 --offset 1")
+  assert.deepInclude(values, { text: "\na\nb\n", hasFailed: false })
+  assert.match(values.notes, /^the record at offset 1 of partition 0 is a tombstone.*--json.*\n$/)
+  assert.strictEqual(await notes("topic consume users --key-separator : --verbose"), "")
+  await produceJson("users", { key: "eve", value: "e", headers: [{ key: "h", value: "v" }] })
+  const headed = await run("topic consume users --key eve --key-separator :")
+  assert.deepInclude(headed, { text: "eve:e\n", hasFailed: false })
+  assert.include(headed.notes, "has headers")
 })
 
 it("writes the lines before an invalid one, and none after it", async () => {

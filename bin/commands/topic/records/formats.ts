@@ -8,24 +8,54 @@ import { escapeControls, escapeInvisible } from "#core/model/text/user-text.ts"
 import { type NewRecord } from "#core/records/build-batch.ts"
 import { type RecordCursor } from "#core/records/record-cursor.ts"
 import type { ConsumeFlags } from "../flags.ts"
+import { hasByte, type LineBuffer } from "./line-buffer.ts"
 
-/** Returns the parts of a record's output. They may be views into the record's batch. */
-export type Format = (record: RecordCursor, partition: number) => ReadonlyArray<Buffer>
+/** Appends a record's output to `lines`. */
+export type Format = (record: RecordCursor, partition: number, lines: LineBuffer) => void
 
-const EMPTY = Buffer.alloc(0)
+export const [LF, CR] = [0x0a, 0x0d]
+export const BYTE_ORDER_MARK = "efbbbf"
+
 const NEWLINE = Buffer.from("\n")
 
 /** A terminal gets escaped text, and anything else gets the exact bytes of the key and the value. */
 export const textFormat = ({ keySeparator, verbose }: ConsumeFlags, isTerminal: boolean): Format => {
-  const shown = (bytes: Buffer | null): Buffer =>
-    bytes !== null && isTerminal ? Buffer.from(escaped(bytes)) : (bytes ?? EMPTY)
+  const show = (lines: LineBuffer, bytes: Buffer, start: number, end: number): void =>
+    isTerminal ? lines.addText(escaped(bytes.subarray(start, end))) : lines.add(bytes, start, end)
   const separator = separatorOf(keySeparator)
-  return (record, partition) => {
-    const parts = [shown(record.value()), NEWLINE]
-    if (separator !== undefined) parts.unshift(shown(record.key()), separator)
-    if (verbose) parts.unshift(Buffer.from(headingOf(record, partition)))
-    return parts
+  return (record, partition, lines) => {
+    if (verbose) lines.addText(headingOf(record, partition))
+    if (separator !== undefined) {
+      show(lines, record.bytes, record.keyStart, record.keyEnd)
+      lines.add(separator)
+    }
+    show(lines, record.bytes, record.valueStart, record.valueEnd)
+    lines.add(NEWLINE)
   }
+}
+
+/**
+ * Returns why `produce` would read another key or value from the record's line, if it would. A CR within a line is not
+ * such a reason, because `produce` refuses it.
+ */
+export const lineProblemOf = (
+  record: RecordCursor,
+  separator: Buffer | undefined,
+  isFirstLine: boolean
+): string | undefined => {
+  const { bytes, keyStart, keyEnd, valueStart, valueEnd } = record
+  if (valueStart < 0) return "is a tombstone"
+  if (hasByte(bytes, valueStart, valueEnd, LF) || (valueEnd > valueStart && bytes[valueEnd - 1] === CR))
+    return "has a line break in its value"
+  if (isFirstLine && (separator ? record.key() : record.value())?.toString("hex", 0, 3) === BYTE_ORDER_MARK)
+    return "starts with a byte order mark"
+  if (separator === undefined) return valueStart === valueEnd ? "has an empty value" : undefined
+  if (keyStart < 0) return "has no key"
+  if (hasByte(bytes, keyStart, keyEnd, LF)) return "has a line break in its key"
+  if (!hasByte(bytes, keyStart, keyEnd, separator[0]!)) return undefined
+  // The end of the key and the start of a longer separator can also form the separator, as "a:" and "::" do.
+  const isSplitEarly = Buffer.concat([record.key()!, separator]).indexOf(separator) < keyEnd - keyStart
+  return isSplitEarly ? "has the separator in its key" : undefined
 }
 
 /** A tab is hard to type in a shell, so `\t` stands for it. */
@@ -60,13 +90,13 @@ const fieldOf = (name: "key" | "value", bytes: Buffer | null): string =>
 
 export const jsonFormat =
   (topic: string): Format =>
-  (record, partition) => {
+  (record, partition, lines) => {
     const place = `"topic":${JSON.stringify(topic)},"partition":${partition},"offset":${record.offset}`
     const headers = record
       .headers()
       .map(({ key, value }) => `{"key":${JSON.stringify(key)},${fieldOf("value", value)}}`)
     const content = `${fieldOf("key", record.key())},${fieldOf("value", record.value())},"headers":[${headers.join(",")}]`
-    return [Buffer.from(escapeInvisible(`{${place},"timestamp":${record.exactTimestamp()},${content}}\n`))]
+    lines.addText(escapeInvisible(`{${place},"timestamp":${record.exactTimestamp()},${content}}\n`))
   }
 
 export type InputRecord = NewRecord & { readonly partition?: number | undefined }
@@ -114,10 +144,13 @@ export const parseJsonLine = (line: Buffer): OrProblem<InputRecord | undefined> 
   if (json === undefined) return `it is not JSON: ${JSON_FORM}`
   const decoded = decodeRecord(json)
   if (Result.isFailure(decoded)) return `${decoded.failure.message.replace(/\s+/g, " ")}: ${JSON_FORM}`
-  const { key, keyBase64, value, valueBase64, headers = [], partition, timestamp } = decoded.success
+  const { key, keyBase64, value, valueBase64, headers = [], partition, offset, timestamp } = decoded.success
   if ((value === undefined) === (valueBase64 === undefined))
     return 'it needs either "value" or "valueBase64"; a tombstone has "value":null'
   if (key !== undefined && keyBase64 !== undefined) return 'it has both "key" and "keyBase64"'
+  // Retention would soon delete a record of 1970. A line with an offset is a copy of a record, and must stay exact.
+  if (offset === undefined && timestamp !== undefined && isInSeconds(timestamp))
+    return `its timestamp ${timestamp} is in 1970: write milliseconds, not seconds`
   return {
     key: bytesOf(key, keyBase64),
     value: bytesOf(value, valueBase64),
@@ -126,6 +159,9 @@ export const parseJsonLine = (line: Buffer): OrProblem<InputRecord | undefined> 
     ...(timestamp === undefined ? {} : { timestampMs: timestamp })
   }
 }
+
+/** As seconds, the numbers of ten digits are the years 2001 to 2286. */
+const isInSeconds = (timestamp: number): boolean => timestamp >= 1e9 && timestamp < 1e10
 
 const bytesOf = (text: string | null | undefined, base64: string | undefined): Buffer | null => {
   if (base64 !== undefined) return Buffer.from(base64, "base64")

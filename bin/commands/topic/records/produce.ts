@@ -21,7 +21,7 @@ import { adminCommand, explainFailure } from "../../shared/admin-client.ts"
 import { printNote, report, showProgress } from "../../shared/output.ts"
 import { findPlaces, noPartitionText } from "../../shared/partitions.ts"
 import type { ProduceFlags } from "../flags.ts"
-import { type InputRecord, parseJsonLine, parseTextLine, separatorOf } from "./formats.ts"
+import { BYTE_ORDER_MARK, CR, type InputRecord, LF, parseJsonLine, parseTextLine, separatorOf } from "./formats.ts"
 
 const { producedBatchBytes, producedLineBytesMax, producedPartitionsAtOnce, inputChunksQueued } = programLimits
 
@@ -85,8 +85,6 @@ const sendBatch = (producer: Producer, batch: ProducerBatch): Effect.Effect<numb
   )
 }
 
-const [LF, CR] = [0x0a, 0x0d]
-
 /** Reads ahead while `send` runs, and passes it all complete lines that have arrived. */
 const forEachRound = Effect.fnUntraced(function* <E>(
   input: AsyncIterable<Buffer>,
@@ -131,7 +129,7 @@ const lineParser = (flags: ProduceFlags, partitionCount: number) => {
   return (whole: Buffer, number: number): OrProblem<InputRecord | undefined> => {
     const mark = number === 1 ? whole.toString("hex", 0, 3) : ""
     if (/^(fffe|feff)/.test(mark)) return "the input is UTF-16: save it as UTF-8"
-    const line = whole.subarray(mark === "efbbbf" ? 3 : 0, whole.at(-1) === CR ? -1 : undefined)
+    const line = whole.subarray(mark === BYTE_ORDER_MARK ? 3 : 0, whole.at(-1) === CR ? -1 : undefined)
     // A CR may end a line, or belong to a value as in HL7, so either guess could write wrong records.
     if (line.includes(CR))
       return "it has a CR without an LF: end lines with LF or CRLF, or write \\r with --format json"
