@@ -65,6 +65,7 @@ import * as Quorum from "#replication/quorum/quorum.ts"
 import * as WriteCheck from "#replication/quorum/write-check.ts"
 import { refuseOlderDatabase } from "#replication/recovery/older-database.ts"
 import * as Repair from "#replication/copies/repair/repairer.ts"
+import { erasureScheduleOf } from "#replication/rewrite/erasure/schedule.ts"
 import * as Rewriter from "#replication/rewrite/rewriter.ts"
 import * as Scrub from "#replication/copies/scrub/background-scrub.ts"
 import { scrubLimits } from "#replication/copies/limits.ts"
@@ -329,7 +330,8 @@ const backgroundWork = ({ topology, settings, stores, copies, checkPlacement, sc
     Scrub.layer({
       ...copies,
       ...repairBudgetOf(settings),
-      intervalMs: settings.scrubIntervalMs,
+      intervalMs: Math.min(settings.scrubIntervalMs, erasureScheduleOf(settings).scrubIntervalMs),
+      orphanWaitMs: erasureScheduleOf(settings).orphanWaitMs,
       verifyIntervalMs: settings.scrubVerifyIntervalMs,
       deletesOrphans: settings.scrubDeletesOrphans,
       isGcEnabled: settings.freeEnabled,

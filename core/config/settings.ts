@@ -231,6 +231,16 @@ const UPKEEP_SETTINGS = {
       "How long garbage collection keeps a segment that is no longer referenced. A database backup older than " +
       "this may refer to deleted segments, so set it to the age of the oldest backup that you would restore."
   }),
+  erasureDeadlineMs: integer({
+    name: "storage.erasure.deadline.ms",
+    isShared: true,
+    defaultValue: 14 * DAY_MS,
+    min: DAY_MS / 4,
+    max: 730 * DAY_MS,
+    doc:
+      "The time within which the bytes of a deleted record leave the buckets. It must be at least twice " +
+      "storage.free.delay.ms, and the default rises to that value. A shorter deadline rewrites more live records."
+  }),
   formatUpgradeDelayMs: integer({
     name: "format.upgrade.delay.ms",
     isShared: true,
@@ -249,7 +259,7 @@ const UPKEEP_SETTINGS = {
     max: 365 * DAY_MS,
     doc:
       "How often a full scrub compares the objects in every bucket with the segments that should exist. With 0, " +
-      "only new segments are checked."
+      "only new segments are checked. A short storage.erasure.deadline.ms shortens the interval."
   }),
   scrubVerifyIntervalMs: integer({
     name: "scrub.verify.interval.ms",
@@ -266,8 +276,8 @@ const UPKEEP_SETTINGS = {
     isShared: true,
     defaultValue: false,
     doc:
-      "Whether the scrub also deletes the segments that were never committed and are older than the archive's " +
-      "current timeline. It never deletes those that a rebuild has skipped, which `meridian metadata refused` lists."
+      "Whether the scrub deletes the uncommitted segments from before a rebuild at once, instead of after about three " +
+      "days. It never deletes those that the rebuild has skipped, which `meridian metadata refused` lists."
   })
 } as const
 
@@ -456,7 +466,11 @@ export const parseSettings = (
   const cachePerZoneAuto = explicit.cachePerZone === undefined
   const stated = explicit.aclMode === undefined ? {} : { hasAclMode: true as const }
   const parsed = { ...defaultSettingsOf(bucketClass), ...budgets, cachePerZoneAuto, ...stated, ...explicit }
-  const settings = hasOwnBudget ? parsed : { ...parsed, putBudgetPerSecond: budgetOfInterval(parsed, bucketClass) }
+  const settings = {
+    ...parsed,
+    putBudgetPerSecond: hasOwnBudget ? parsed.putBudgetPerSecond : budgetOfInterval(parsed, bucketClass),
+    erasureDeadlineMs: explicit.erasureDeadlineMs ?? Math.max(parsed.erasureDeadlineMs, erasureDeadlineMinOf(parsed))
+  }
   if (problems.length === 0) problems.push(...relationProblems(settings), ...saslProblems(settings))
   return problems.length === 0 ? { ok: true, settings } : { ok: false, problems }
 }
@@ -484,6 +498,10 @@ export const nearestSetting = (written: string, shown = (name: string): string =
 const budgetOfInterval = ({ flushIntervalMs }: Settings, bucketClass: BucketClass): number =>
   FLUSH_DEFAULTS[bucketClass].putBudgetPerSecond === 0 || flushIntervalMs === 0 ? 0 : Math.ceil(1_000 / flushIntervalMs)
 
+/** An erasure needs the delay of garbage collection, several of its rounds, and time to rewrite records. */
+const erasureDeadlineMinOf = ({ freeDelayMs, freeIntervalMs }: Settings): number =>
+  freeDelayMs + Math.max(freeDelayMs, 24 * freeIntervalMs)
+
 /** Checks the constraints between settings. limits.ts asserts the same constraints for the defaults. */
 const relationProblems = (settings: Settings): ReadonlyArray<Problem> => {
   const { segmentBytes, fetchMaxBytes, groupMinSessionTimeoutMs, getTimeoutMs } = settings
@@ -501,6 +519,11 @@ const relationProblems = (settings: Settings): ReadonlyArray<Problem> => {
   if (groupMinSessionTimeoutMs > settings.groupMaxSessionTimeoutMs) {
     const why = `is less than group.min.session.timeout.ms (${groupMinSessionTimeoutMs})`
     report("groupMaxSessionTimeoutMs", `${why}, so no member could join a group: raise it`)
+  }
+  if (settings.erasureDeadlineMs < erasureDeadlineMinOf(settings)) {
+    const { freeDelayMs, freeIntervalMs } = settings
+    const why = `cannot be met with storage.free.delay.ms (${freeDelayMs}) and storage.free.interval.ms (${freeIntervalMs})`
+    report("erasureDeadlineMs", `${why}: lower those, or raise it to at least ${erasureDeadlineMinOf(settings)}`)
   }
   if (settings.readHedgeDelayMs >= getTimeoutMs) {
     const why = `is not less than bucket.get.timeout.ms (${getTimeoutMs})`

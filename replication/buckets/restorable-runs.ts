@@ -25,6 +25,7 @@ import { monotonicMs } from "#core/runtime/monotonic.ts"
 import { segmentKey, segmentKeyPrefix } from "#core/segment/segment-key.ts"
 import { type IndexSource, walkPages } from "../garbage-collection/page-walk.ts"
 import { FIRST_GENERATION } from "../rewrite/merge/merge-backlog.ts"
+import { batchesFrom } from "../rewrite/compaction/cleaner/rewrite-batch.ts"
 import { readOldRuns } from "../rewrite/move/old-copy-pages.ts"
 import { allBucketsOf } from "../quorum/expected-buckets.ts"
 import { within } from "../quorum/timeouts.ts"
@@ -181,7 +182,7 @@ export const findOldCopies = Effect.fnUntraced(function* (
   for (;;) {
     const chosen = yield* chooseExisting(source, loss, partition, candidates)
     // A run that is not whole may have been compacted since its move.
-    const isWhole = isMergedAtMost || isUnchanged(lost, chosen, recorded)
+    const isWhole = isMergedAtMost || isUnchanged(lost, yield* cutAt(source, loss, chosen, lost.baseOffset), recorded)
     const examine = Effect.fnUntraced(function* (run: RunRef) {
       if (usable.has(run)) return
       if (isWhole && batchesByRun === undefined && !(yield* shouldVerify(loss, partition, run)))
@@ -199,6 +200,14 @@ export const findOldCopies = Effect.fnUntraced(function* (
       return chosen.flatMap((run) => usable.get(run)!).filter(({ nextOffset }) => nextOffset > partition.logStartOffset)
     candidates = candidates.filter((run) => !damaged.has(run))
   }
+})
+
+/** Returns the sorted runs with the offsets and sizes that they have from `offset` onwards. */
+const cutAt = Effect.fnUntraced(function* (source: Source, loss: Loss, runs: ReadonlyArray<RunRef>, offset: number) {
+  const [first] = runs
+  const batches = first !== undefined && first.baseOffset < offset ? yield* readBatches(source, loss, first) : undefined
+  if (batches === undefined) return runs
+  return runs.with(0, { ...first!, baseOffset: offset, byteLength: batchesFrom(batches, offset).length })
 })
 
 /** Where the sorted runs overlap, it takes the first one whose segment exists, and does not check the others. */

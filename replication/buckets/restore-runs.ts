@@ -24,6 +24,7 @@ import { drainedRegions } from "#regions/drained-regions.ts"
 import { mirrorFileHint, topicsText } from "#regions/pinned-topics.ts"
 import { membersOf } from "../quorum/expected-buckets.ts"
 import { putOrReplace } from "../copies/any-copy.ts"
+import { batchesFrom } from "../rewrite/compaction/cleaner/rewrite-batch.ts"
 import { rewriteLimits } from "../rewrite/limits.ts"
 import { type BuiltOutput, OutputBuilder } from "../rewrite/output-builder.ts"
 import { type StoredRun, unfit } from "../rewrite/rewrite-kind.ts"
@@ -202,7 +203,8 @@ const addRun = Effect.fnUntraced(function* (
   let nextOffset = run.baseOffset
   for (const copy of copies) {
     if (copy.baseOffset > nextOffset) builder.add(gapBatchOf({ nextOffset: copy.baseOffset }))
-    builder.add(batchesByRun.get(copy.run)!.subarray(copy.fromByte, copy.toByte))
+    const batches = batchesByRun.get(copy.run)!.subarray(copy.fromByte, copy.toByte)
+    builder.add(copy.baseOffset < run.baseOffset ? batchesFrom(batches, run.baseOffset) : batches)
     nextOffset = copy.nextOffset
   }
   if (nextOffset !== run.nextOffset) builder.add(gapBatchOf(run))

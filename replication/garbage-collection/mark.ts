@@ -18,13 +18,25 @@ import { listResidentSegments } from "#core/log/tail/resident-segments.ts"
 import { sumOf } from "#core/model/collections/sum-of.ts"
 import { type Uuid } from "#core/model/uuid.ts"
 import { gcLimits } from "./limits.ts"
-import { type IndexSource, type OffsetRange, rangesPerWalk, type WalkError, walkPages } from "./page-walk.ts"
+import {
+  type IndexSource,
+  type OffsetRange,
+  type PageVisitor,
+  rangesPerWalk,
+  type WalkError,
+  walkPages
+} from "./page-walk.ts"
 import { type Coverage, offsetRangesIn, type StoredSummary } from "./summary.ts"
 import { hullOf, rangeOfPeriod, type TimeRange } from "./time-range.ts"
 
 export interface Marker extends Coverage {
   /** Removes the segments that may be live. All of the segments must be within the marker's coverage. */
   readonly removeLive: (segments: Map<Uuid, ListedSegment>) => Effect.Effect<void, WalkError>
+  /** Visits each live run of the segments once. They must be within the coverage too. */
+  readonly forEachRun: (
+    segments: ReadonlyMap<Uuid, ListedSegment>,
+    visit: (run: RunRef, partition: PartitionState) => void
+  ) => Effect.Effect<void, WalkError>
 }
 
 const partitionsOf = (state: LogState): ReadonlyArray<PartitionState> =>
@@ -60,24 +72,38 @@ export const markLive = Effect.fnUntraced(function* (
 export const markRanges = (source: IndexSource, summaries: ReadonlyArray<StoredSummary>): Marker => ({
   indexedSeq: Math.min(...summaries.map(({ indexedSeq }) => indexedSeq)),
   pendingFromMs: Math.min(...summaries.map(({ pendingFromMs }) => pendingFromMs)),
-  removeLive: Effect.fnUntraced(function* (segments) {
-    let created: TimeRange | undefined
-    for (const { createdAtMs } of segments.values()) created = hullOf(created, rangeOfPeriod(periodOf(createdAtMs)))
-    if (created === undefined) return
-    const visitor = {
-      take: (runs: ReadonlyArray<RunRef>) => runs.forEach(({ segment }) => segments.delete(segment.segmentId)),
+  removeLive: (segments) =>
+    walkPagesOf(source, summaries, segments, {
+      take: (runs) => runs.forEach(({ segment }) => segments.delete(segment.segmentId)),
       isDone: () => segments.size === 0
-    }
-    let ranges: ReadonlyArray<OffsetRange> = []
-    for (const summary of summaries) {
-      ranges = ranges.concat(offsetRangesIn(source.state, summary, created))
-      yield* Effect.yieldNow
-      if (ranges.length < rangesPerWalk() && summary !== summaries.at(-1)) continue
-      yield* walkPages(source, ranges, visitor)
-      if (visitor.isDone()) return
-      ranges = []
-    }
-  })
+    }),
+  forEachRun: (segments, visit) =>
+    walkPagesOf(source, summaries, segments, {
+      take: (runs, { partition }) => {
+        for (const run of runs) if (segments.has(run.segment.segmentId)) visit(run, partition)
+      }
+    })
+})
+
+/** Walks the pages that may refer to the segments. */
+const walkPagesOf = Effect.fnUntraced(function* (
+  source: IndexSource,
+  summaries: ReadonlyArray<StoredSummary>,
+  segments: ReadonlyMap<Uuid, ListedSegment>,
+  visitor: PageVisitor<OffsetRange>
+): Effect.fn.Return<void, WalkError> {
+  let created: TimeRange | undefined
+  for (const { createdAtMs } of segments.values()) created = hullOf(created, rangeOfPeriod(periodOf(createdAtMs)))
+  if (created === undefined) return
+  let ranges: ReadonlyArray<OffsetRange> = []
+  for (const summary of summaries) {
+    ranges = ranges.concat(offsetRangesIn(source.state, summary, created))
+    yield* Effect.yieldNow
+    if (ranges.length < rangesPerWalk() && summary !== summaries.at(-1)) continue
+    yield* walkPages(source, ranges, visitor)
+    if (visitor.isDone?.() === true) return
+    ranges = []
+  }
 })
 
 const BITS_PER_SEGMENT = 4

@@ -11,7 +11,8 @@
  */
 import { Array as Arr, Effect, Result, Schema } from "effect"
 import { type CommitLog, type CommitLogError } from "#core/log/commit-log.ts"
-import { type ListedSegment } from "#core/log/format/segment-list.ts"
+import { hasFeature } from "#core/log/format/format-level.ts"
+import { type ListedSegment, periodOf } from "#core/log/format/segment-list.ts"
 import { listResidentSegments } from "#core/log/tail/resident-segments.ts"
 import { isLocalSet } from "#core/model/topic-placement.ts"
 import { type MetadataError, type MetadataStore, type SegmentList } from "#core/ports/metadata-store.ts"
@@ -33,7 +34,8 @@ import { type WalkError } from "./page-walk.ts"
 import { scheduleAudit, scheduleNewLists } from "./schedule.ts"
 import { readGroups, updateGroups } from "./summaries.ts"
 import { sweepRange } from "./sweep.ts"
-import { dueAtMsOf, readTasks, replaceTasks, type Task, tasksFor, writeTasks } from "./tasks.ts"
+import { ERASURE_FORMAT } from "../rewrite/erasure/schedule.ts"
+import { dueAtMsOf, ERASURE_TASKS, readTasks, replaceTasks, type Task, tasksFor, writeTasks } from "./tasks.ts"
 import { ALL_TIME, hullOf, joinRanges, rangeOfPeriod, type TimeRange } from "./time-range.ts"
 import { expiryTimeOf } from "#core/log/upkeep/clock-doubts.ts"
 import { sumOf } from "#core/model/collections/sum-of.ts"
@@ -182,9 +184,21 @@ const runJob = Effect.fnUntraced(function* (round: Round, job: Job): Effect.fn.R
     if (swept.unfinished !== undefined) unfinished.push(swept.unfinished)
     hasDueLeft ||= swept.hasDueLeft
   }
+  yield* scheduleErasureCheck(parts, job)
   const again = tasksFor(parts.log.state, unfinished, { kind: "changed", atMs: Math.ceil(parts.log.databaseMs()) })
   yield* replaceTasks(parts, hasDueLeft ? job.parts.filter(({ kind }) => kind === "changed") : job.parts, again)
 })
+
+/** The segments that have survived a sweep may have lost some of their runs. */
+const scheduleErasureCheck = ({ store, shard, log }: RoundParts, job: Job): Effect.Effect<void, MetadataError> => {
+  if (!hasFeature(log.state, ERASURE_FORMAT)) return Effect.void
+  const nowMs = Math.ceil(log.databaseMs())
+  const atMs = job.parts.reduce((ms, task) => (task.kind === "changed" ? Math.min(ms, task.atMs) : ms), nowMs)
+  // The last range of an audit has no end.
+  const range = { fromMs: job.fromMs, beforeMs: Math.min(job.beforeMs, rangeOfPeriod(periodOf(nowMs)).beforeMs) }
+  const tasks = tasksFor(log.state, range.fromMs < range.beforeMs ? [range] : [], { kind: "changed", atMs })
+  return writeTasks({ store, shard, queueName: ERASURE_TASKS }, tasks)
+}
 
 /** Stores a task for each timestamp of the garbage lists. */
 const scheduleDeletion = Effect.fnUntraced(function* (collector: Collector, garbage: ReadonlyArray<SegmentList>) {

@@ -15,7 +15,7 @@ import { type BucketSets } from "#regions/topology/topology.ts"
 import { deleteLists, forEachListPage, garbageSetOf, readFirstPeriodMs } from "./garbage-lists.ts"
 import { gcLimits } from "./limits.ts"
 import { SUMMARIES } from "./summaries.ts"
-import { replaceTasks, type Task, type TaskQueue, TASKS, tasksFor, writeTasks } from "./tasks.ts"
+import { ERASURE_TASKS, replaceTasks, type Task, type TaskQueue, TASKS, tasksFor, writeTasks } from "./tasks.ts"
 import { ALL_TIME, type TimeRange } from "./time-range.ts"
 
 interface ScheduleParts extends TaskQueue {
@@ -49,7 +49,7 @@ export const scheduleAudit = Effect.fnUntraced(function* (parts: ScheduleParts, 
 })
 
 /** Returns the range from the first list after `sinceMs` to the present, or no range if there is no such list. */
-const findListedSince = Effect.fnUntraced(function* (
+export const findListedSince = Effect.fnUntraced(function* (
   { store, shard, bucketSets, log }: ScheduleParts,
   sinceMs: number
 ): Effect.fn.Return<ReadonlyArray<TimeRange>, MetadataError> {
@@ -66,7 +66,7 @@ const findListedSince = Effect.fnUntraced(function* (
  */
 export const resetCollection = ({ store, shard }: TaskQueue): Effect.Effect<void, MetadataError> =>
   Effect.forEach(
-    [SUMMARIES, TASKS],
+    [SUMMARIES, TASKS, ERASURE_TASKS],
     (bucketSet) => forEachListPage(store, { shard, bucketSet }, (rows) => deleteLists(store, rows)),
     { discard: true }
   )

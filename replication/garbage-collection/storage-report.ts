@@ -24,6 +24,7 @@ import {
 import { cleanBytesOf } from "#replication/rewrite/compaction/progress.ts"
 import { ALL_BROKERS } from "#core/log/format/resource.ts"
 import { Tally } from "#core/model/collections/tally.ts"
+import { forEachRemnantRow, type Remnant } from "../rewrite/erasure/remnants.ts"
 import { unrewrittenBytesOf } from "../rewrite/merge/merge-backlog.ts"
 import { forEachList, foundAtMsOf, garbageSetOf } from "./garbage-lists.ts"
 import { gcLimits } from "./limits.ts"
@@ -60,7 +61,7 @@ export interface TopicStorage {
   readonly lostBytes?: number
   /** The part of `bytes` that is neither merged nor compacted. */
   readonly unmergedBytes: number
-  /** The bytes of records below the log start offsets that are still in the buckets. */
+  /** The bytes below the log start offsets that are still in the buckets, and the topic's other bytes in remnants. */
   readonly deletedBytes: number
   /** The bytes that compaction has not processed yet. Only compacted topics have this field. */
   readonly dirtyBytes?: number
@@ -86,6 +87,8 @@ export interface StorageReport {
   readonly backlog: Backlog
   readonly topics: ReadonlyArray<TopicStorage>
   readonly sets: ReadonlyArray<SetStorage>
+  /** The bytes in remnants that belong to purged topics, or whose segment has an unreadable footer. */
+  readonly purgedBytes: number
   /** False if not all lists and pages were read in time. `deletedBytes` and `lostBytes` are then lower bounds. */
   readonly areTopicsWhole: boolean
 }
@@ -101,7 +104,11 @@ export const buildStorageReport = Effect.fnUntraced(function* (
   })
   const [deleted, lost] = [new Tally<Uuid>(), new Tally<Uuid>()]
   const partitions = log.state.storedTopics().flatMap((topic) => topic.partitions)
-  const all = countDeleted(store, stored, partitions, deleted)
+  const uncounted = new Uncounted(stored)
+  const all = Effect.andThen(
+    countRemnants(source, bucketSets, uncounted, deleted),
+    countDeleted(store, uncounted, partitions, deleted)
+  )
   const allLost = countLost({ store, state: log.state }, lost)
   // The readers that need a damaged page report it.
   const readableLost = Effect.catchTag(allLost, "IndexUnreadable", () => Effect.void)
@@ -114,6 +121,7 @@ export const buildStorageReport = Effect.fnUntraced(function* (
       deletedBytes: deleted.of(topic.topicId)
     })),
     sets,
+    purgedBytes: deleted.of(PURGED),
     areTopicsWhole: isCounted && sets.every(({ isWhole }) => isWhole)
   }
 })
@@ -206,19 +214,63 @@ const add = (amount: Amount, { segmentBytes }: ListedSegment): void => {
   amount.bytes += segmentBytes
 }
 
+/** The key under which the bytes without a stored topic are counted. No topic has this id. */
+const PURGED = ""
+
+/** Keeps a deleted run from counting twice, if a remnant includes it and its index page still exists. */
+class Uncounted {
+  readonly stored: LiveMarks
+  readonly #inRemnants = new Tally<string>()
+
+  constructor(stored: LiveMarks) {
+    this.stored = stored
+  }
+
+  addRemnant(segmentId: Uuid, topicId: Uuid, bytes: number): void {
+    this.#inRemnants.add(segmentId + topicId, bytes)
+  }
+
+  /** Returns how many of the run's bytes are still stored, and are not counted yet. */
+  take({ segment: { segmentId }, byteLength }: RunRef, topicId: Uuid): number {
+    if (!this.stored.mayBeLive(segmentId)) return 0
+    const counted = Math.min(byteLength, this.#inRemnants.of(segmentId + topicId))
+    this.#inRemnants.add(segmentId + topicId, -counted)
+    return byteLength - counted
+  }
+}
+
+/** Counts the dead bytes that the eraser has found in segments with live runs, until those segments are deleted. */
+const countRemnants = (
+  { store, shard, log }: ReportSource,
+  bucketSets: ReadonlyArray<string>,
+  uncounted: Uncounted,
+  bytesByTopic: Tally<Uuid>
+): Effect.Effect<void, MetadataError> => {
+  const count = ({ segmentId, bytes, topics }: Remnant): void => {
+    if (!uncounted.stored.mayBeLive(segmentId)) return
+    if (topics.length === 0) bytesByTopic.add(PURGED, bytes)
+    for (const [topicId, ofTopic] of topics) {
+      bytesByTopic.add(log.state.storedTopicById(topicId) === undefined ? PURGED : topicId, ofTopic)
+      uncounted.addRemnant(segmentId, topicId, ofTopic)
+    }
+  }
+  const countSet = (bucketSet: string) => forEachRemnantRow(store, { shard, bucketSet }, (some) => some.forEach(count))
+  return Effect.forEach(bucketSets, countSet, { discard: true })
+}
+
 /** The deleted offsets of a partition in one generation. `owner` is the id of the partition's topic. */
 type DeletedRange = Omit<IndexPageRange, "pagesMax"> & { readonly owner: Uuid }
 
 /**
  * Counts the bytes of deleted records that are still in the buckets. These are the runs below the log start offsets
- * whose segments are still `stored`: in the log state, a segment list or a garbage list. The runs are found through their index
- * pages, so runs whose pages are already deleted are not counted.
+ * whose segments are still in the log state, a segment list or a garbage list. The runs are found through their index
+ * pages. Those outlast the segments, except for the segments with remnants.
  *
  * Each page is counted as it is read, so that an interrupted count is still useful.
  */
 const countDeleted = Effect.fnUntraced(function* (
   store: IndexSource["store"],
-  stored: LiveMarks,
+  uncounted: Uncounted,
   partitions: ReadonlyArray<PartitionState>,
   bytesByTopic: Tally<Uuid>
 ): Effect.fn.Return<void, MetadataError> {
@@ -235,7 +287,7 @@ const countDeleted = Effect.fnUntraced(function* (
       const unfinished: Array<DeletedRange> = []
       for (const [index, rows] of lists.entries()) {
         const range = ranges[index]!
-        for (const row of rows) bytesByTopic.add(range.owner, countInPage(row, range, stored))
+        for (const row of rows) bytesByTopic.add(range.owner, countInPage(row, range, uncounted))
         const fromOffset = rows.at(-1)?.nextOffset ?? range.toOffset
         if (rows.length === pagesMax && fromOffset < range.toOffset) unfinished.push({ ...range, fromOffset })
         if (rows.length > 0) yield* Effect.yieldNow
@@ -258,10 +310,11 @@ const deletedRangesOf = (partition: PartitionState): ReadonlyArray<DeletedRange>
 }
 
 /** A damaged page counts as empty. The readers that need it report it. */
-const countInPage = (row: IndexPage, { fromOffset, toOffset }: DeletedRange, stored: LiveMarks): number => {
-  const isCounted = ({ baseOffset, nextOffset, segment }: RunRef): boolean =>
-    baseOffset >= fromOffset && nextOffset <= toOffset && stored.mayBeLive(segment.segmentId)
-  return sumOf(runsOfPage(row).filter(isCounted), ({ byteLength }) => byteLength)
+const countInPage = (row: IndexPage, { fromOffset, toOffset, owner }: DeletedRange, uncounted: Uncounted): number => {
+  const deleted = runsOfPage(row).filter(
+    ({ baseOffset, nextOffset }) => baseOffset >= fromOffset && nextOffset <= toOffset
+  )
+  return sumOf(deleted, (run) => uncounted.take(run, owner))
 }
 
 /**

@@ -22,6 +22,9 @@ import { type TimeRange } from "./time-range.ts"
 
 export const TASKS = "gc/tasks"
 
+/** The queue of the eraser (replication/rewrite/erasure/eraser.ts), which checks each range after its sweep. */
+export const ERASURE_TASKS = "gc/erasure"
+
 const TASK_VERSION = 1
 
 /**
@@ -46,6 +49,8 @@ export interface Task extends TimeRange {
 export interface TaskQueue {
   readonly store: MetadataStore["Service"]
   readonly shard: number
+  /** The default is `TASKS`. */
+  readonly queueName?: string
 }
 
 export const dueAtMsOf = ({ kind, atMs }: Task, delayMs: number): number => atMs + (kind === "garbage" ? delayMs : 0)
@@ -88,11 +93,11 @@ export const replaceTasks = Effect.fnUntraced(function* (
   yield* deleteLists(queue.store, replaced)
 })
 
-const rowsOf = ({ shard }: TaskQueue, tasks: ReadonlyArray<Task>) => tasks.map((task) => rowOf(shard, task))
+const rowsOf = (queue: TaskQueue, tasks: ReadonlyArray<Task>) => tasks.map((task) => rowOf(queue, task))
 
 /** Reads the first `gcLimits.gcTasksMax` tasks. Rows that are damaged or have a newer format are skipped. */
-export const readTasks = Effect.fnUntraced(function* ({ store, shard }: TaskQueue) {
-  const next = listReader(store, { shard, bucketSet: TASKS })
+export const readTasks = Effect.fnUntraced(function* ({ store, shard, queueName = TASKS }: TaskQueue) {
+  const next = listReader(store, { shard, bucketSet: queueName })
   const tasks: Array<Task> = []
   for (let rows = yield* next; rows.length > 0; rows = yield* next) {
     tasks.push(...rows.flatMap((row) => unlessDamaged(() => decodeTask(row)) ?? []))
@@ -101,7 +106,10 @@ export const readTasks = Effect.fnUntraced(function* ({ store, shard }: TaskQueu
   return tasks
 })
 
-const rowOf = (shard: number, { kind, unitMs, fromMs, beforeMs, atMs, seq }: Task): SegmentList => {
+const rowOf = (
+  { shard, queueName = TASKS }: TaskQueue,
+  { kind, unitMs, fromMs, beforeMs, atMs, seq }: Task
+): SegmentList => {
   const writer = new EntryWriter()
   writer.u8(TASK_VERSION)
   writer.u8(KINDS.indexOf(kind))
@@ -111,7 +119,7 @@ const rowOf = (shard: number, { kind, unitMs, fromMs, beforeMs, atMs, seq }: Tas
   const periodMs = KINDS.indexOf(kind) * limits.segmentListPeriodMs + (kind === "garbage" ? periodOf(atMs) : 0)
   const startPeriod = (fromMs / limits.segmentListPeriodMs) % 2 ** 20
   const throughSeq = 1 + startPeriod * 2 ** 32 + list.readUInt32BE(list.length - CRC_BYTES)
-  return { shard, bucketSet: TASKS, periodMs, throughSeq, segmentCount: 1, list }
+  return { shard, bucketSet: queueName, periodMs, throughSeq, segmentCount: 1, list }
 }
 
 const decodeTask = ({ list }: SegmentList): Task => {

@@ -141,19 +141,19 @@ export const rewriteLimits = {
   moveRestMsPerGroup: 20,
   /** The worker of moves holds this share of `rewrite.memory.bytes`, in addition to the worker of merges. */
   moveMemoryShare: 1 / 4,
-  /** A check for old copies reads this many footers at once, and records its progress after this range of time. */
-  moveFootersAtOnce: 16,
+  /** A check for old copies records its progress after this range of time. */
   moveCheckedRangeMs: 600_000,
   /** A check of one bucket set starts no further range after this time, so that other moves get their turn. */
   moveCheckTurnMs: 60_000,
-  /** The search for segments that old copies share with other topics starts this long after the copying, and repeats. */
-  moveSharedAfterMs: 3_600_000,
-  moveSharedAgainMs: 86_400_000,
-  /** Other topics' records are not rewritten if retention deletes them within this time. It covers Kafka's default. */
-  moveRetentionWaitMs: 8 * 86_400_000,
-  /** The search reads the index after it has found this many segments, and lists this many ranges in one command. */
-  moveSharedSegmentsMax: 100_000,
-  moveSharedRangesPerCommand: 4_096
+
+  /** The number of footers that a check reads at once, and the time after which one counts as unreadable. */
+  footersAtOnce: 16,
+  footerReadMs: 60_000,
+  /** The eraser holds the topics of this many segments in memory, and lists this many ranges in one command. */
+  erasureSegmentsAtOnce: 5_000,
+  sharedRangesPerCommand: 4_096,
+  /** The most buckets, snapshots or topics that one cause of a delayed erasure names. */
+  erasureNamesMax: 5
 } as const
 
 export const concurrencyOf = (memoryBytes: number): Readonly<Record<"readsInFlight" | "putsInFlight", number>> => {

@@ -42,8 +42,10 @@ export interface RewriteContext {
 export type Step = Effect.Effect<void, { readonly message: string }>
 
 /** Runs the steps side by side, all of them even if one fails, and then fails with the first failure. */
-export const runAll = Effect.fnUntraced(function* (steps: ReadonlyArray<Step>) {
-  const concurrency = rewriteLimits.rewriteStepsAtOnce
+export const runAll = Effect.fnUntraced(function* (
+  steps: ReadonlyArray<Step>,
+  concurrency: number = rewriteLimits.rewriteStepsAtOnce
+) {
   const failed = (yield* Effect.forEach(steps, (step) => Effect.result(step), { concurrency })).find(Result.isFailure)
   if (failed !== undefined) return yield* Effect.fail(failed.failure)
 })

@@ -95,7 +95,7 @@ export interface RewriteTools {
 export const isStalled = ({ state, canBeMoved }: RewriteTools, plan: RewritePlan): boolean =>
   plan.kind === "move" &&
   !canBeMoved(
-    [...spansOf(plan).values()].flatMap((span) => state.topicById(span.topicId)?.partitions[span.partition] ?? [])
+    [...spansOf(plan).values()].flatMap((span) => state.storedTopicById(span.topicId)?.partitions[span.partition] ?? [])
   )
 
 export interface OutputDraft extends Pick<RewritePlan, "parameters"> {

@@ -122,7 +122,7 @@ const isObsolete = ({ log }: Leader, { plan, buckets }: OpenRewrite): boolean =>
   (buckets.length === 0 &&
     [...spansOf(plan).values()].some(
       ({ topicId, partition, nextOffset }) =>
-        nextOffset <= (log.state.topicById(topicId)?.partitions[partition]?.logStartOffset ?? Infinity)
+        nextOffset <= (log.state.storedTopicById(topicId)?.partitions[partition]?.logStartOffset ?? Infinity)
     ))
 
 /**

@@ -26,6 +26,8 @@ import { type Entropy } from "#core/ports/entropy.ts"
 import { monotonicMs } from "#core/runtime/monotonic.ts"
 import { Pauses } from "#replication/copies/pauses.ts"
 import { logLimits } from "#core/log/limits.ts"
+import { hasFeature } from "#core/log/format/format-level.ts"
+import { ERASURE_FORMAT } from "./erasure/schedule.ts"
 import { rewriteLimits } from "./limits.ts"
 import { type RewriteContext, runAll, type Step } from "./rewrite-context.ts"
 import { isStalled, type PlanOutcome, type PlannerShare, type RewriteDraft } from "./rewrite-kind.ts"
@@ -139,10 +141,11 @@ const roomOf = (planning: Planning, workers: number): number => {
 
 /**
  * Returns the planner's share of the log state's places for open plans. The set `quorum` has half of them, the local
- * sets divide the other half, and the kinds divide a set's places. Without local sets, there are no moves either.
+ * sets divide the other half, and the kinds divide a set's places. Without local sets, moves exist only during erasures.
  */
 const placesShareOf = ({ log: { state }, bucketSet }: Planning): number => {
-  if (state.usedLocalSets.size === 0) return 1 / 2
+  if (state.usedLocalSets.size === 0)
+    return Iterator.from(state.moves.values()).next().done === true ? 1 / 2 : 1 / REWRITE_KINDS.length
   return 1 / (2 * REWRITE_KINDS.length * (bucketSet === QUORUM_SET ? 1 : state.usedLocalSets.size))
 }
 
@@ -151,10 +154,18 @@ const submitPlan = Effect.fnUntraced(function* (planning: Planning, draft: Rewri
   const { log, kind, bucketSet, entropy } = planning
   const { parameters } = draft
   const outputOf = (pieces: ReadonlyArray<RewritePiece>) => ({ segmentId: outputIdOf(entropy.uuid()), pieces })
+  // A copy of a deleted record would start its erasure again. The cleaner of a compaction removes such records itself.
+  const withoutDeleted = (piece: RewritePiece): RewritePiece => {
+    const { logStartOffset = 0 } = log.state.storedTopicById(piece.topicId)?.partitions[piece.partition] ?? {}
+    const isCut = piece.baseOffset < logStartOffset && logStartOffset < piece.nextOffset
+    return isCut && kind !== "compact" && hasFeature(log.state, ERASURE_FORMAT)
+      ? { ...piece, baseOffset: logStartOffset }
+      : piece
+  }
   const work =
     "joined" in draft
       ? { outputs: [], joined: draft.joined }
-      : { outputs: draft.slices.flatMap((pieces) => layOut(log.state, pieces).map(outputOf)) }
+      : { outputs: draft.slices.flatMap((pieces) => layOut(log.state, pieces.map(withoutDeleted)).map(outputOf)) }
   const plan: RewritePlan = { kind, createdAtMs: log.nowMs(), bucketSet, parameters, ...work }
   const planId = balancedPlanId(planning, plan, () => entropy.uuid())
   planning.own.set(planId, plan)

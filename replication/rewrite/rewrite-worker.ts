@@ -33,6 +33,7 @@ import { BucketCounters } from "../quorum/bucket-state.ts"
 import { within } from "#replication/quorum/timeouts.ts"
 import { putCopy } from "../quorum/copy-put.ts"
 import { membersOf } from "../quorum/expected-buckets.ts"
+import { batchesFrom } from "./compaction/cleaner/rewrite-batch.ts"
 import { type SummarizedBatches } from "./batch-summary.ts"
 import { allocateTarget, makeTurns, waitForProducers } from "./input-reader.ts"
 import { concurrencyOf, rewriteLimits } from "./limits.ts"
@@ -215,8 +216,10 @@ const build = Effect.fnUntraced(function* (
   let appendTimeMs = 0
   for (const piece of output.pieces) {
     for (const run of inputs.get(piece)!) appendTimeMs = Math.max(appendTimeMs, run.segment.appendTimeMs)
-    for (const { batches, summary } of yield* batchesOf(piece)) {
-      builder.add(batches, summary)
+    const [first] = inputs.get(piece)!
+    for (const [index, { batches, summary }] of (yield* batchesOf(piece)).entries()) {
+      if (index === 0 && first!.baseOffset < piece.baseOffset) builder.add(batchesFrom(batches, piece.baseOffset))
+      else builder.add(batches, summary)
       yield* yieldAfter(1)
     }
     // The plan is dropped if a batch was trimmed, because a mirror topic must keep the bytes of its source. The mirror

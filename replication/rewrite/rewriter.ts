@@ -26,7 +26,8 @@ import { mergeBacklogBytes } from "./merge/merge-backlog.ts"
 import { makeMergeKind } from "./merge/merge-kind.ts"
 import { regionsWithoutAgentsOf, topicsOverAllowance } from "./merge/transfer-allowance.ts"
 import { makeMoveKind, makeMoveLogger, observeMoves } from "./move/move-kind.ts"
-import { endCleanMoves, makeSharedSegmentSearch } from "./move/old-copies.ts"
+import { endCleanMoves } from "./move/old-copies.ts"
+import { startEraser } from "./erasure/eraser.ts"
 import { QuorumStatus } from "../quorum/quorum.ts"
 import { rewriteLimits } from "./limits.ts"
 import { type RewriteContext, type RewriteCounters, type Step } from "./rewrite-context.ts"
@@ -103,6 +104,7 @@ const start = Effect.fnUntraced(function* (options: RewriterOptions) {
   yield* observe(counters, () => mergeBacklogBytes(log.state, settings.mergeDelayMs, skippedTopics()))
   yield* observeCompaction(compaction)
   yield* watchMoves(context, settings)
+  yield* startEraser(context, settings)
 })
 
 /** Only garbage collection deletes old copies, so they are checked at its interval, unless a check ran out of time. */
@@ -114,7 +116,6 @@ const watchMoves = Effect.fnUntraced(function* (context: RewriteContext, { freeI
   const pauseMs = (passMs: number): number =>
     passMs >= rewriteLimits.moveCheckTurnMs ? rewriteLimits.rewriteCheckMs : freeIntervalMs
   yield* startBackgroundTask({ work: endCleanMoves(context), pauseMs, failureEvent })
-  yield* startBackgroundTask({ work: makeSharedSegmentSearch(context), pauseMs: freeIntervalMs, failureEvent })
   yield* observeMoves(log.state)
 })
 

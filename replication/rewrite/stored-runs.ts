@@ -228,7 +228,7 @@ export const loadCheckedInputs = Effect.fnUntraced(function* (
 ): Effect.fn.Return<ReadonlyMap<RewritePiece, ReadonlyArray<RunRef>>, RewriteFailed> {
   const byPartition = Map.groupBy(
     pieces,
-    ({ topicId, partition }) => tools.state.topicById(topicId)?.partitions[partition]
+    ({ topicId, partition }) => tools.state.storedTopicById(topicId)?.partitions[partition]
   )
   if (byPartition.has(undefined)) return yield* unfit("one of the plan's topics was deleted")
   const wanted = Array.from(byPartition, ([partition, own]) => ({
@@ -255,8 +255,9 @@ export const loadCheckedInputs = Effect.fnUntraced(function* (
   return inputs
 })
 
-const isSamePiece = (left: RewritePiece, right: RewritePiece): boolean =>
-  left.baseOffset === right.baseOffset &&
-  left.nextOffset === right.nextOffset &&
-  left.inputBytes === right.inputBytes &&
-  left.position === right.position
+/** A planned piece starts inside its first run if the log start offset was there. */
+const isSamePiece = (loaded: RewritePiece, planned: RewritePiece): boolean =>
+  loaded.baseOffset <= planned.baseOffset &&
+  loaded.nextOffset === planned.nextOffset &&
+  loaded.inputBytes === planned.inputBytes &&
+  loaded.position === planned.position

@@ -55,6 +55,10 @@ export const statusLimits = {
   statusTransactionOverdueMs: 60_000,
   /** Inline runs are a problem if they are not in a bucket after this long. They normally need at most 11 s. */
   statusUnpackedLongMs: 60_000,
+  /** Every agent reads the eraser's progress this often. */
+  statusErasurePollMs: 60_000,
+  /** A cluster that was stopped for long has this time to catch up with erasures, as in the alert MeridianErasureOverdue. */
+  statusErasureCatchUpMs: 1_800_000,
   /** Async segments normally reach their quorum within 2 s. One that has not after this long is a problem. */
   statusAtRiskLongMs: 30_000,
   /** The pause between searches for the topics of lost segments: this long, or this many times as long as the search. */

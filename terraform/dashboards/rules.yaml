@@ -181,6 +181,14 @@ groups:
             The archive keeps deleted inline records and grows, so a rebuild needs more time and memory. `meridian status` shows
             the cause.
 
+      - alert: MeridianErasureOverdue
+        expr: max by (job) (meridian_erasure_age_seconds) > max by (job) (meridian_erasure_deadline_seconds)
+        for: 30m
+        labels: { severity: warning }
+        annotations:
+          summary: "Records that were deleted {{ $value | humanizeDuration }} ago may still be stored"
+          description: The erasure deadline has passed. `meridian storage status` shows the cause.
+
       - alert: MeridianSegmentsRefused
         expr: sum by (job, region) (increase(meridian_segments_refused_total[10m])) > 0
         labels: { severity: warning }

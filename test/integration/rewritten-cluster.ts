@@ -13,14 +13,14 @@ export const readyToRewrite = ({ agents }: TestCluster): Effect.Effect<void> =>
     agents.every(({ memberCount }) => memberCount() === agents.length)
   )
 
-/** Moves all runs to index pages, and waits until every agent has applied the change. */
+/** Moves all runs to index pages and all outputs to segment lists, and waits until every agent has applied the change. */
 export const flushAll = Effect.fnUntraced(function* ({ agents, metadata }: Agents, pageRuns?: number) {
   const { log } = agents[0]!
   const state = log.state as MutableLogState
   const options = { homeRegion: REGIONS[0], maxMs: 0, checkpointEntries: Infinity, ...(pageRuns && { pageRuns }) }
   const flusher = makeIndexFlusher({ store: metadata, state: () => state, submit: log.submit, shard: 0, options })
   yield* log.barrier
-  while (state.residentRuns > 0) yield* flusher.runOnce
+  while (state.residentRuns > 0 || state.rewrites.unlisted.length > 0) yield* flusher.runOnce
   yield* Effect.forEach(agents, (agent) => agent.log.barrier)
 })
 

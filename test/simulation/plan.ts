@@ -8,6 +8,7 @@ import { type Role } from "#core/model/agent-profile.ts"
 import { CODEC_GZIP, CODEC_LZ4, CODEC_NONE, CODEC_SNAPPY, CODEC_ZSTD } from "#core/records/codec-id.ts"
 import { configLimits } from "#core/config/limits.ts"
 import { scrubLimits } from "#replication/copies/limits.ts"
+import { CHECKED_ERASURE, QUICK_ERASURE } from "./checkers/erased.ts"
 import { FREE_SETTINGS } from "./checkers/freed.ts"
 import { type RestorePlan } from "./checkers/restored.ts"
 import { type ScrubPace } from "./cluster/agent.ts"
@@ -96,6 +97,7 @@ export interface Plan {
   /** See `Scenario.isOtherwiseWell`. */
   readonly isOtherwiseWell: boolean
   readonly frees: boolean
+  readonly erases: boolean
   readonly isLedAway: boolean
   readonly database: Scenario["database"]
   readonly awaitsAllAgents: boolean
@@ -234,7 +236,8 @@ const generalPlanOf = (seed: number, name: FixedScenarioName, scenario: Scenario
   const clocks = new Map(agents.map((agent) => [agent.name, clockErrorOf(random, scenario.clocks)]))
   const deletes = scenario.deletes === true
   const { keepsMs } = scenario
-  const topics = topicsOf(random).map((topic) => {
+  const topics = topicsOf(random).map((topic, index) => {
+    if (scenario.erases === true && index === 0) return { ...topic, partitions: 3 }
     if (deletes) return withBounds(random, topic)
     return keepsMs === undefined ? topic : { ...topic, configs: { ...topic.configs, "retention.ms": String(keepsMs) } }
   })
@@ -262,7 +265,11 @@ const generalPlanOf = (seed: number, name: FixedScenarioName, scenario: Scenario
       ...(scenario.frees === true
         ? { ...FREE_SETTINGS, mergeDelayMs: streamOf(seed, "plan/merge").pick([0, 300, 1_000]) }
         : {}),
-      ...(restore?.withoutArchive === true ? { freeDelayMs: LONG_FREE_DELAY_MS } : {}),
+      ...(scenario.frees === true && streamOf(seed, "plan/erasure").chance(0.5) ? QUICK_ERASURE : {}),
+      ...(scenario.erases === true ? CHECKED_ERASURE : {}),
+      ...(restore?.withoutArchive === true
+        ? { freeDelayMs: LONG_FREE_DELAY_MS, erasureDeadlineMs: 2 * LONG_FREE_DELAY_MS }
+        : {}),
       compactionKeysMax: streamOf(seed, "plan/keys").pick([5, 15, 1_000]),
       ...(keepsMs === undefined
         ? {}
@@ -292,7 +299,15 @@ const generalPlanOf = (seed: number, name: FixedScenarioName, scenario: Scenario
     fetchers: fetchersOf(random, topics, activeMs),
     probers: probersOf(random, scenario.pace ?? 1),
     members: scenario.hasGroups === true ? membersOf(streamOf(seed, "plan/members"), topics) : [],
-    deleters: deletes ? [{ pauseMs: random.magnitude(100, 2_000), region: random.pick(REGIONS) }] : [],
+    deleters: deletes
+      ? [
+          {
+            pauseMs: random.magnitude(100, 2_000),
+            region: random.pick(REGIONS),
+            sparesPartitions: scenario.erases === true
+          }
+        ]
+      : [],
     passers: keepsMs === undefined ? [] : [{ region: random.pick(REGIONS) }],
     keepsMs,
     activeMs,
@@ -301,6 +316,7 @@ const generalPlanOf = (seed: number, name: FixedScenarioName, scenario: Scenario
     restore,
     isOtherwiseWell: scenario.isOtherwiseWell === true,
     frees: scenario.frees === true,
+    erases: scenario.erases === true,
     isLedAway: scenario.isLedAway === true,
     database: scenario.database,
     awaitsAllAgents: scenario.awaitsAllAgents === true,

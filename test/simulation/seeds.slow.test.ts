@@ -22,6 +22,7 @@ const VARIANTS: ReadonlyArray<ScenarioName> = [
   "long", // storage-parallel
   "deletions", // storage-parallel
   "storage", // storage-parallel
+  "erasure", // storage-parallel, integration/storage/erasure.slow.test.ts
   "storage-zones", // storage-parallel, zones
   "group-outages", // groups, database-outage/groups.slow.test.ts
   "transactions-storage", // snapshots

@@ -16,6 +16,7 @@ import { Ages, isPasser } from "./checkers/ages.ts"
 import { Available } from "./checkers/available.ts"
 import { Acknowledgements } from "./checkers/acknowledgements.ts"
 import { checkPaged } from "./checkers/paged.ts"
+import { Erased } from "./checkers/erased.ts"
 import { Evacuated } from "./checkers/evacuated.ts"
 import { Freed } from "./checkers/freed.ts"
 import { Healing } from "./checkers/healed.ts"
@@ -161,6 +162,7 @@ class Simulation {
   readonly snapshots = new SnapshotHistory(this)
   readonly kept = new KeptOffsets()
   readonly freed = new Freed(this)
+  readonly erased: Erased | undefined
   readonly rewritten = new Rewritten(this)
   readonly placed = new Placed(this)
   readonly atRisk = new AtRisk(this)
@@ -203,6 +205,7 @@ class Simulation {
         this.scrubbing.isReportOfDamage(event, facts) || this.mirroring?.copied.reported(event, facts) === true,
       clockOf: (host) => plan.clocks.get(host)!
     })
+    this.erased = plan.erases ? new Erased(this) : undefined
     this.roles = plan.roles && new Roles(this)
     this.regionLoss = plan.placements?.kind === "loss" ? new RegionLoss(this, plan.placements.region) : undefined
     this.available = new Available(this.world)
@@ -250,6 +253,7 @@ class Simulation {
         this.ages.applied(effect, seq)
         this.evacuated.applied(effect, seq)
         this.rewritten.applied(effect)
+        this.erased?.applied(effect)
         this.mirroring?.copied.applied(effect)
       },
       indexed: (through) => {
@@ -331,7 +335,8 @@ class Simulation {
     this.#watchBounds()
     this.roles?.watch()
     this.scrubbing.plant(() => this.#isOver)
-    this.scrubbing.plantRestoreGuard()
+    // The guard of a later log stops all deletions.
+    if (this.erased === undefined) this.scrubbing.plantRestoreGuard()
     if (this.plan.frees) {
       this.freed.watch()
       undeleteTopics(this, () => this.#isOver)
@@ -375,6 +380,7 @@ class Simulation {
         notCopied: missing()
       })
     }
+    if (world.failure === undefined) this.erased?.checkAtEnd(this.#injector)
     if (world.failure === undefined) this.roles?.checkAtEnd()
     if (world.failure === undefined) (this.mirroring ?? this.migration)?.checkAtEnd()
     if (world.failure === undefined) checkAtEnd(this)
@@ -403,7 +409,12 @@ class Simulation {
         orphansDeleted: this.scrubbing.orphansDeleted,
         damageMended: this.scrubbing.damageMended,
         wrongBytesMended: this.scrubbing.wrongBytesMended,
-        paths: { ...transactionCounts(this), ...this.placed.counters, ...this.migration?.source.counters }
+        paths: {
+          ...transactionCounts(this),
+          ...this.placed.counters,
+          ...this.erased?.counters,
+          ...this.migration?.source.counters
+        }
       }
     }
   }

@@ -30,6 +30,8 @@ import { PeerDirectory } from "#core/ports/peer-directory.ts"
 import { isoTime } from "#core/model/text/formatting.ts"
 import { type BucketSets, type Topology } from "#regions/topology/topology.ts"
 import { LIST_PRICES, priceKindOf } from "#reports/cost/prices.ts"
+import { QuorumStatus } from "#replication/quorum/quorum.ts"
+import { erasureProgressOf, readErasedThroughMs } from "#replication/rewrite/erasure/progress.ts"
 import { regionsWithoutAgentsOf, topicsOverAllowance } from "#replication/rewrite/merge/transfer-allowance.ts"
 import { type MoveProgress, movesOf, topicsStoredIn, sharedBytesOf } from "#replication/rewrite/move/move-progress.ts"
 import { type TopicStorage, buildStorageReport } from "#replication/garbage-collection/storage-report.ts"
@@ -44,10 +46,17 @@ interface Cluster extends StorageParts {
   readonly log: CommitLog["Service"]
   readonly store: MetadataStore["Service"]
   readonly directory: PeerDirectory["Service"]
+  readonly quorum: QuorumStatus["Service"]
 }
 
 export const storageHandlers = Effect.fnUntraced(function* (parts: StorageParts) {
-  const cluster = { ...parts, log: yield* CommitLog, store: yield* MetadataStore, directory: yield* PeerDirectory }
+  const cluster = {
+    ...parts,
+    log: yield* CommitLog,
+    store: yield* MetadataStore,
+    directory: yield* PeerDirectory,
+    quorum: yield* QuorumStatus
+  }
   const checkName = yield* NameGuard
   return implement(StorageCommand, {
     status: () => readStatus(cluster),
@@ -75,12 +84,21 @@ const readStatus = Effect.fnUntraced(function* (cluster: Cluster) {
     return { ...priced, liveTopics: topics.map(({ name }) => name).sort(), topics }
   })
   const moves = movesOf(log.state)
+  const erasure = erasureProgressOf({
+    state: log.state,
+    settings: topology.settings,
+    evacuatedBuckets: [...new Set(bucketSets.flatMap(({ evacuated }) => evacuated ?? []))],
+    unavailableBuckets: cluster.quorum.buckets().flatMap(({ name, writes }) => (writes === "healthy" ? [] : name)),
+    erasedThroughMs: yield* readErasedThroughMs(store),
+    nowMs: log.databaseMs()
+  })
   return {
     ...report,
     sets,
     placements: placementsOf(report.topics, moves),
     moves,
     sharedBytes: sharedBytesOf(log.state),
+    erasure,
     freeing: freeEnabled ? "on" : "off",
     delayMs,
     ...mergeLimitOf(cluster)

@@ -3,13 +3,16 @@ import { Schema } from "effect"
 import { declareCommand, NO_ARGUMENTS, reportWith } from "#core/server/cluster-commands.ts"
 import { type MoveProgress } from "#replication/rewrite/move/move-progress.ts"
 import { type SetStorage, type StorageReport } from "#replication/garbage-collection/storage-report.ts"
+import { type ErasureStatus } from "#reports/status/sections/erasure/view.ts"
 
 export interface StorageStatus extends StorageReport {
   readonly sets: ReadonlyArray<PricedSet>
   readonly placements: ReadonlyArray<PlacementStorage>
   readonly moves: ReadonlyArray<MoveProgress>
-  /** The bytes of other topics that must be rewritten before the old copies of moved topics can be deleted. */
+  /** The live bytes that must be rewritten before deleted records and old copies in their segments can be deleted. */
   readonly sharedBytes: number
+  /** An agent of the previous release omits this field. */
+  readonly erasure?: ErasureStatus
   readonly freeing: "on" | "off"
   readonly delayMs: number
   /** This field is present while `merge.transfer.percent` excludes topics from merging. */

@@ -8,6 +8,7 @@ import { GiB } from "#core/model/byte-units.ts"
 import { topicsText } from "#regions/pinned-topics.ts"
 import { type Amount, type Backlog } from "#replication/garbage-collection/storage-report.ts"
 import { type MoveProgress } from "#replication/rewrite/move/move-progress.ts"
+import { erasureLines } from "#reports/status/sections/erasure/view.ts"
 import { clusterCommand } from "../shared/cluster-client.ts"
 import { linesText, printable, report, textTable } from "../shared/output.ts"
 
@@ -62,6 +63,7 @@ export const storageText = (status: StorageStatus): string => {
     status.sets.flatMap(localSetLines),
     noteLines(status),
     summaryOf(status),
+    status.erasure === undefined ? [] : erasureLines(status.erasure).map(printable),
     mergeLimitLines(status)
   )
 }
@@ -98,14 +100,19 @@ const localSetLines = (set: StorageStatus["sets"][number]): ReadonlyArray<string
     : [`${bucketSet} has no live segments`]
 }
 
-const noteLines = ({ topics, sharedBytes }: StorageStatus): ReadonlyArray<string> => [
+const noteLines = ({ topics, sharedBytes, purgedBytes }: StorageStatus): ReadonlyArray<string> => [
   ...topics.flatMap(({ name, lostBytes, untilMs }) =>
     lostBytes === undefined
       ? []
       : `${bytesText(lostBytes)} of ${storedTopicText(name, untilMs !== undefined)} were given up with a region, and are not counted`
   ),
+  ...(purgedBytes > 0
+    ? [`${bytesText(purgedBytes)} of purged topics are still stored beside other topics' records`]
+    : []),
   ...(sharedBytes > 0
-    ? [`${bytesText(sharedBytes)} of other topics are being rewritten, because they share segments with old copies`]
+    ? [
+        `${bytesText(sharedBytes)} of live records are being rewritten, because they share segments with deleted records or old copies`
+      ]
     : [])
 ]
 

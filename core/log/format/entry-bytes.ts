@@ -23,6 +23,7 @@ export type ByteSubject =
   | "checkpoint"
   | "segment list"
   | "index summary"
+  | "remnant list"
   | "garbage collection task"
   | "archive object"
 

@@ -84,5 +84,10 @@ export const STORAGE_METRICS = {
     "s",
     "How far this agent is behind with its share of garbage collection. It has done all work that was due this long ago. The value is 0 if the agent has no share."
   ),
+  meridian_erasure_age_seconds: gauge(
+    "s",
+    "The records that were deleted longer ago than this are erased. One agent reports the value, and the others report 0."
+  ),
+  meridian_erasure_deadline_seconds: gauge("s", "The setting storage.erasure.deadline.ms."),
   meridian_kept_topic_bytes: gauge("By", "Bytes of deleted topics that are still in their grace period.")
 }

@@ -76,6 +76,8 @@ export interface BackgroundScrubOptions extends CopyPlace, CopyBudget, Omit<Scru
   readonly exchangedAtMs: ExchangedAtMs
   /** If true, all orphans are deleted. Otherwise only those of the current epoch or timeline are deleted. */
   readonly deletesOrphans: boolean
+  /** Once the timeline has this age, the orphans from before it are deleted too, because they may hold deleted records. */
+  readonly orphanWaitMs: number
   /** Returns the epoch of the log state, or undefined while garbage collection is not allowed. */
   readonly epoch: () => number | undefined
   /** Returns the number of the archive's timeline, or undefined before the first one. */
@@ -238,6 +240,9 @@ const keepRestoreGuard = (scrub: BackgroundScrub): Effect.Effect<void> => {
 const certainAfterMs = (scrub: BackgroundScrub): number => {
   const { ownEpoch, epoch, timeline, knownTimeline } = scrub
   const isUnbroken = epoch() !== undefined && knownTimeline !== undefined && knownTimeline.number === timeline()
+  // Both clocks must confirm the timeline's age.
+  const earliestMs = Math.min(scrub.nowMs(), scrub.engine.clock.currentTimeMillisUnsafe())
+  if (isUnbroken && earliestMs >= knownTimeline.sinceMs + scrub.orphanWaitMs) return -1
   const ofTimelineMs = isUnbroken ? knownTimeline.sinceMs + limits.orphanHorizonMs : Infinity
   return Math.min(ownEpoch.certainAfterMs(epoch(), latestMsOf(scrub)), ofTimelineMs)
 }

@@ -25,7 +25,7 @@ export class Suspects {
     const spans = spansOf(plan)
     const backoff = { firstMs: rewriteLimits.rewriteCheckMs / 5, maxMs: rewriteLimits.rewritePatienceMs }
     for (const { topicId, partition: index } of spans.values()) {
-      const partition = state.topicById(topicId)?.partitions[index]
+      const partition = state.storedTopicById(topicId)?.partitions[index]
       if (partition === undefined) continue
       if (outcome === "swapped") {
         this.#suspects.delete(partition)

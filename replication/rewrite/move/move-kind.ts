@@ -1,6 +1,6 @@
 /**
  * Drafts the plans that bring misplaced records (core/log/features/placement/topic-moves.ts) to the bucket set of their topic's
- * placement. A move copies batches unchanged, as a merge does, but no setting, size or allowance postpones it.
+ * placement. The ranges that the eraser has listed are rewritten in the same way. A move copies batches unchanged, as a merge does, but no setting, size or allowance postpones it.
  *
  * Merging and compaction leave a partition alone while it has misplaced records. The planner visits groups of
  * neighbouring partitions round-robin, so that a large topic does not delay a small one. Its own state is only a cache.
@@ -18,7 +18,7 @@ import {
   type RewrittenRange
 } from "#core/log/state/generations.ts"
 import { type LogState, type PartitionState, type TopicState } from "#core/log/state/log-state.ts"
-import { bytesOfRanges, type MisplacedRanges } from "#core/log/features/placement/misplaced-ranges.ts"
+import { bytesOfRanges, isOnlyShared, type MisplacedRanges } from "#core/log/features/placement/misplaced-ranges.ts"
 import { bucketSetOfTopic } from "#core/model/topic-placement.ts"
 import { monotonicMs } from "#core/runtime/monotonic.ts"
 import { logEvent } from "#core/telemetry/log-events.ts"
@@ -31,7 +31,7 @@ import { type OutputDraft, type PlannerShare, type RewriteKind, type RewriteTool
 import { piecesWithin } from "../stored-runs.ts"
 import { partitionKeyOf } from "#core/log/format/partition.ts"
 import { ALL_BROKERS } from "#core/log/format/resource.ts"
-import { MOVE_PHASES, type MoveProgress, movesOf } from "./move-progress.ts"
+import { isPaused, MOVE_PHASES, type MoveProgress, movesOf } from "./move-progress.ts"
 
 interface Mover {
   readonly tools: RewriteTools
@@ -78,8 +78,9 @@ const propose = Effect.fnUntraced(function* (mover: Mover, share: PlannerShare) 
 })
 
 const ownGroupsOf = ({ state }: RewriteTools, { bucketSet, isOwn }: PlannerShare): ReadonlyArray<Group> =>
-  Array.from(state.moves.values()).flatMap(({ topicId, misplaced }) => {
-    const topic = state.topicById(topicId)
+  Array.from(state.moves.values()).flatMap((move) => {
+    const { topicId, misplaced } = move
+    const topic = isPaused(state, move) ? undefined : state.storedTopicById(topicId)
     if (topic === undefined || bucketSetOfTopic(topic.configs) !== bucketSet) return []
     const groups = Map.groupBy(misplaced.keys(), (index) => Math.floor(index / rewriteLimits.moveGroupPartitions))
     return Array.from(groups)
@@ -129,7 +130,10 @@ const draftGroup = Effect.fnUntraced(function* (
     return piecesWithin(config, { partition, generation }, runs)
   })
   if (pieces.length === 0) return undefined
-  return { parameters: steps[0]!.parameters, slices: [pieces] } satisfies OutputDraft
+  // An output with one run never keeps the dead bytes of another partition, so no erasure causes a further one.
+  const isErasure = steps.every(({ partition }) => isOnlyShared(tools.state.moves.misplacedOf(partition)))
+  const slices = isErasure ? [...Map.groupBy(pieces, partitionKeyOf).values()] : [pieces]
+  return { parameters: steps[0]!.parameters, slices } satisfies OutputDraft
 })
 
 /**

@@ -1,8 +1,10 @@
 /** Reports the progress of moves, and the topics that have records in a bucket set, from the log state alone [pure]. */
 import { type LogState, type TopicState } from "#core/log/state/log-state.ts"
-import { bytesOfRanges } from "#core/log/features/placement/misplaced-ranges.ts"
+import { bytesOfRanges, isOnlyShared } from "#core/log/features/placement/misplaced-ranges.ts"
 import { type TopicMove } from "#core/log/features/placement/topic-moves.ts"
 import { bucketSetOfTopic, placementOf, placementText } from "#core/model/topic-placement.ts"
+import { hasFeature } from "#core/log/format/format-level.ts"
+import { ERASURE_FORMAT } from "../erasure/schedule.ts"
 
 /**
  * `copying`: some records are not in the bucket set of the topic's placement yet.
@@ -20,18 +22,22 @@ export const movesOf = (state: LogState): ReadonlyArray<MoveProgress> =>
     .map((move) => progressOf(state, move))
     .sort((left, right) => (left.topic < right.topic ? -1 : 1))
 
-/** Returns the bytes that must be rewritten only because they share segments with the old copies of moved topics. */
+/** Returns the bytes that must be rewritten only because they share segments with dead bytes. */
 export const sharedBytesOf = (state: LogState): number =>
   [...state.moves.values()]
     .filter(({ sources }) => sources.length === 0)
     .reduce((bytes, move) => bytes + progressOf(state, move).remainingBytes, 0)
+
+/** The records of a deleted topic are rewritten only if they delay an erasure. */
+export const isPaused = (state: LogState, { topicId, misplaced }: TopicMove): boolean =>
+  state.keptTopics.has(topicId) && !(hasFeature(state, ERASURE_FORMAT) && misplaced.values().every(isOnlyShared))
 
 const progressOf = (state: LogState, move: TopicMove) => {
   const { topicId, sources, startedAtMs, copiedBytes, misplaced } = move
   const topic = state.storedTopicById(topicId)!
   const remainingBytes = misplaced.values().reduce((bytes, ranges) => bytes + bytesOfRanges(ranges), 0)
   const isDeleted = state.keptTopics.has(topicId)
-  const unfinished = isDeleted ? "paused" : "copying"
+  const unfinished = isPaused(state, move) ? "paused" : "copying"
   const phase = misplaced.size === 0 ? "cleaning" : unfinished
   return {
     topic: topic.name,

@@ -119,10 +119,13 @@ const pagesOf = ({ topicId, partition }: TopicPartition, runs: ReadonlyArray<Run
   return pages
 }
 
-/** Returns the old runs within the offsets of one run, sorted by base offset, then the longest and newest first. */
+/**
+ * Returns the old runs within the offsets of one run, sorted by base offset, then the longest and newest first. An old run
+ * may start before the run if those offsets are deleted, because a rewrite omits them.
+ */
 export const readOldRuns = Effect.fnUntraced(function* (
   store: Pick<Store, "readIndexPages">,
-  { topic, partition }: PartitionState,
+  { topic, partition, logStartOffset }: PartitionState,
   { baseOffset, nextOffset }: OffsetRange
 ): Effect.fn.Return<ReadonlyArray<RunRef>, MetadataError> {
   // Every page has an offset, so this limit omits none. The first page of a result may end before the range.
@@ -131,7 +134,8 @@ export const readOldRuns = Effect.fnUntraced(function* (
   return (yield* readPageRanges(store, ranges))
     .flat()
     .flatMap(runsOfPage)
-    .filter((run) => run.baseOffset >= baseOffset && run.nextOffset <= nextOffset)
+    .filter((run) => run.nextOffset > baseOffset && run.nextOffset <= nextOffset)
+    .filter((run) => run.baseOffset >= baseOffset || baseOffset <= logStartOffset)
     .sort(
       (left, right) =>
         left.baseOffset - right.baseOffset ||

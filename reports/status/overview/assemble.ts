@@ -77,7 +77,7 @@ export interface StatusFacts {
   readonly nowMs: number
   readonly topology: Pick<
     Topology,
-    "cluster" | "regions" | "buckets" | "bucketSets" | "metadata" | "home" | "secondary" | "security"
+    "cluster" | "regions" | "buckets" | "bucketSets" | "metadata" | "home" | "secondary" | "security" | "settings"
   >
   /** The agent that assembles the status. */
   readonly self: { readonly name: string; readonly report: AgentReport }

@@ -77,6 +77,7 @@ export interface StatusProblem extends Remedy {
     | "mirror"
     | "transaction"
     | "archive"
+    | "erasure"
     | "limit"
     | "note"
   /** The name of the region, bucket, agent, placement or mirror, or the transactional id. It is empty for a problem of the whole cluster. */

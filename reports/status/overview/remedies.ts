@@ -17,6 +17,7 @@ export const RUNBOOKS = {
   credentials: "docs/reference/tls.md#renewal-and-expiry",
   database: "docs/disasters.md#the-database-is-down",
   drain: "docs/operations.md#drain-a-region",
+  erasure: "docs/reference/storage.md#when-an-erasure-is-late",
   evacuate: "docs/operations.md#evacuate-a-region",
   forwarding: "docs/reference/status.md#forwarded-topics",
   guestListeners: "docs/reference/placements.md#clients-of-pinned-topics",

@@ -8,6 +8,7 @@ import { collectedBy } from "../view.ts"
 
 export const archive = collectedBy(await import("./archive/view.ts"), () => import("#sections/archive"))
 export const clients = collectedBy(await import("./clients/view.ts"), () => import("#sections/clients"))
+export const erasure = collectedBy(await import("./erasure/view.ts"), () => import("#sections/erasure"))
 export const events = collectedBy(await import("./events/view.ts"), () => import("#sections/events"))
 export const format = collectedBy(await import("./format/view.ts"), () => import("#sections/format"))
 export const groups = collectedBy(await import("./groups/view.ts"), () => import("#sections/groups"))

@@ -3,24 +3,11 @@
  * only when the old copies are gone. Three agents run in one process, and the tests search the buckets for the records.
  */
 import { assert, it } from "@effect/vitest"
-import { Effect, Layer } from "effect"
-import { defaultSettings } from "#core/config/settings.ts"
+import { Effect } from "effect"
 import { changeConfigs } from "#core/log/change-configs.ts"
-import { CommitLog } from "#core/log/commit-log.ts"
-import { type TopicState } from "#core/log/state/log-state.ts"
 import { PLACEMENT_CONFIG } from "#core/model/topic-placement.ts"
-import { MetadataStore } from "#core/ports/metadata-store.ts"
-import { PeerDirectory } from "#core/ports/peer-directory.ts"
 import { errorCodes } from "#core/protocol/error-codes.ts"
-import { SegmentBuilder } from "#core/segment/segment-builder.ts"
-import { SEGMENTS_PREFIX, segmentKey } from "#core/segment/segment-key.ts"
-import { deriveLocalSets } from "#regions/local-sets.ts"
-import { Collector, collectOnce } from "#replication/garbage-collection/round.ts"
-import { storageHandlers } from "../../../bin/commands/storage/handlers.ts"
-import { type StorageStatus } from "../../../bin/commands/storage/requests.ts"
-import { runCommand } from "../../support/cluster-commands.ts"
-import { movesOf, sharedBytesOf } from "#replication/rewrite/move/move-progress.ts"
-import { endCleanMoves, makeSharedSegmentSearch } from "#replication/rewrite/move/old-copies.ts"
+import { movesOf } from "#replication/rewrite/move/move-progress.ts"
 import { buildBatch } from "#core/records/build-batch.ts"
 import { withLimits } from "../../support/limits.ts"
 import { LogCollector } from "../../support/log-collector.ts"
@@ -29,7 +16,7 @@ import { REGIONS, startCluster } from "../cluster.ts"
 import { connected, recordsOf } from "../connected-clients.ts"
 import { flushAll, readyToRewrite } from "../rewritten-cluster.ts"
 import { segmentBatchOf } from "../../unit/log/features/inline/inline-builders.ts"
-import { idOf } from "../../unit/log/log-builders.ts"
+import { DAY_MS, HOUR_MS, upkeepOf } from "../storage-upkeep.ts"
 
 const [EAST, WEST, EUROPE] = REGIONS
 const VALUE_BYTES = 10_000
@@ -79,7 +66,10 @@ const start = Effect.fnUntraced(function* (configs: Readonly<Record<string, stri
       }
       return seen.join(" ")
     })
-  return { cluster, log, logs, topic, place, untilCopied, produce, consume }
+  const upkeep = upkeepOf(cluster)
+  const phaseAfterCheck = Effect.map(upkeep.endCleanMoves, () => movesOf(log.state)[0]?.phase)
+  const checks = { phaseAfterCheck, regionsWithRecords: upkeep.regionsWith(VALUE) }
+  return { ...upkeep, ...checks, cluster, log, logs, topic, place, untilCopied, produce, consume }
 })
 
 type Started = Effect.Success<ReturnType<typeof start>>
@@ -89,33 +79,6 @@ const recordsTransferred = ({ cluster }: Started): number => {
   const remote = REGIONS.flatMap((from) => REGIONS.filter((to) => to !== from).map((to) => cluster.asked(from, to)))
   return Math.floor(remote.reduce((bytes, { get, put }) => bytes + get.bytes + put.bytes, 0) / VALUE_BYTES)
 }
-
-const bucketSetsOf = ({ cluster }: Started) => {
-  const quorum = { name: "quorum", buckets: REGIONS, writes: 2, failureDomain: "region" } as const
-  return new Map([["quorum", quorum], ...deriveLocalSets(cluster.stores, [quorum])])
-}
-
-const readStorageStatus = (started: Started) => {
-  const topology = { regions: [], buckets: [], settings: defaultSettings }
-  const services = Layer.mergeAll(
-    Layer.succeed(CommitLog, started.log),
-    Layer.succeed(MetadataStore, started.cluster.metadata),
-    Layer.succeed(PeerDirectory, { members: () => [], allMembers: () => [], allAgents: () => [] } as never)
-  )
-  return storageHandlers({ topology, bucketSets: bucketSetsOf(started) }).pipe(
-    Effect.flatMap((handlers) => runCommand(handlers, "storage", { action: "status" })),
-    Effect.provide(services)
-  ) as Effect.Effect<StorageStatus, unknown>
-}
-
-const regionsWithRecords = ({ cluster }: Started) =>
-  Effect.filter(cluster.stores, ({ store }) =>
-    Effect.gen(function* () {
-      const objects = yield* store.list({ prefix: SEGMENTS_PREFIX, limit: 1_000 })
-      const bodies = yield* Effect.forEach(objects, ({ key }) => store.get(key))
-      return bodies.some(({ bytes }) => bytes.includes(VALUE))
-    })
-  ).pipe(Effect.map((buckets) => buckets.map(({ region }) => region)))
 
 it.live("a move between all placements keeps every record, and transfers it once for each copy in another region", () =>
   Effect.gen(function* () {
@@ -132,7 +95,7 @@ it.live("a move between all placements keeps every record, and transfers it once
     yield* produce(WEST, "d")
     assert.equal(yield* transferOfMove(`local:${EUROPE}`), 4)
     assert.equal(yield* consume(EUROPE), "0a 1b 2c 3d")
-    const { placements, moves, sets } = yield* readStorageStatus(started)
+    const { placements, moves, sets } = yield* started.storageStatus
     const bytes = started.topic.partitions[0]!.sizeBytes
     assert.deepEqual(placements, [{ placement: `local:${EUROPE}`, topics: 1, bytes, remainingBytes: 0 }])
     assert.deepInclude(moves[0], { fromSets: [`local=${WEST}`, "quorum"], phase: "cleaning", totalBytes: bytes })
@@ -166,39 +129,11 @@ it.live("a compacted topic is compacted only in its new region after a move", ()
   })
 )
 
-/** Commits one segment with a record of each topic. Only the record of "t" has `VALUE`. */
-const commitSegment = Effect.fnUntraced(function* ({ cluster, log }: Started, topics: ReadonlyArray<TopicState>) {
-  const builder = new SegmentBuilder()
-  for (const { topicId, name } of topics)
-    builder.add({ ...segmentBatchOf({ value: name === "t" ? VALUE : name }, log.nowMs()), topicId })
-  const address = { segmentId: idOf("segment", log.state.seq), createdAtMs: log.nowMs(), bucketSet: "quorum" }
-  const { chunks, segmentBytes, blockOffsets, runs } = builder.seal(address)
-  for (const { store } of cluster.stores) yield* store.put(segmentKey(address), chunks)
-  yield* log.submit({ kind: "commit-segment", ...address, ackedBuckets: REGIONS, segmentBytes, blockOffsets, runs })
-})
-
-/** Returns the background steps that the tests run themselves. */
-const upkeepOf = (started: Started) => {
-  const { cluster, log } = started
-  const { metadata: store, stores } = cluster
-  const bucketSets = bucketSetsOf(started)
-  const self = { session: "1".repeat(32), name: "checker", region: EAST }
-  const buckets = new Map(stores.map((bucket) => [bucket.name, bucket]))
-  const context = { log, store, buckets, bucketSets, namePrefixes: [], directory: { self, members: () => [self] } }
-  const phaseAfterCheck = Effect.map(endCleanMoves(context as never), () => movesOf(log.state)[0]?.phase)
-  const parts = { store, log, bucketSets, buckets: stores, shard: 0, intervalMs: 1, owns: () => true }
-  const collect = (delayMs: number) => {
-    const collector = new Collector({ ...parts, delayMs, isOurs: () => Effect.succeed(true) })
-    return Effect.andThen(collectOnce(collector), collectOnce(collector))
-  }
-  return { phaseAfterCheck, collect, searchShared: makeSharedSegmentSearch(context as never) }
-}
-
 it.live("a move ends when garbage collection has deleted the old copies, although the old set has other segments", () =>
   Effect.gen(function* () {
     const started = yield* start()
     const { cluster, logs, place, untilCopied, produce } = started
-    const { phaseAfterCheck, collect } = upkeepOf(started)
+    const { phaseAfterCheck, collect, regionsWithRecords } = started
     const client = yield* connected(cluster.agents[0]!.port)
     yield* Effect.promise(() => client.createTopic("other"))
     yield* Effect.promise(() => client.produce("other", buildBatch({ records: [{ key: null, value: null }] })))
@@ -210,9 +145,9 @@ it.live("a move ends when garbage collection has deleted the old copies, althoug
     assert.equal(yield* phaseAfterCheck, "cleaning", "the old segments are in segment lists")
     yield* collect(3_600_000)
     assert.equal(yield* phaseAfterCheck, "cleaning", "the old segments are in garbage lists")
-    assert.deepEqual(yield* regionsWithRecords(started), [...REGIONS])
+    assert.deepEqual(yield* regionsWithRecords, [...REGIONS])
     yield* collect(0)
-    assert.deepEqual([yield* regionsWithRecords(started), yield* phaseAfterCheck], [[WEST], undefined])
+    assert.deepEqual([yield* regionsWithRecords, yield* phaseAfterCheck], [[WEST], undefined])
 
     yield* untilEffect("the end is logged", () => moveEvents().includes("move.completed"))
     assert.deepEqual(moveEvents(), ["move.started", "move.copied", "move.completed"])
@@ -222,34 +157,35 @@ it.live("a move ends when garbage collection has deleted the old copies, althoug
 it.live("a move rewrites the records that share its old segments, unless retention deletes them soon", () =>
   Effect.gen(function* () {
     const started = yield* start()
-    const { cluster, log, topic, place, untilCopied } = started
-    const { phaseAfterCheck, collect, searchShared } = upkeepOf(started)
+    const { cluster, log, place, untilCopied } = started
+    const { phaseAfterCheck, collect, erase, skip, commitSegment, regionsWithRecords } = started
     const client = yield* connected(cluster.agents[0]!.port)
     const retentions = { forever: "-1", brief: "3600000", apart: "-1" }
     for (const [name, retentionMs] of Object.entries(retentions)) {
       yield* Effect.promise(() => client.createTopic(name, { configs: { "retention.ms": retentionMs } }))
     }
     const [forever, brief, apart] = Object.keys(retentions).map((name) => log.state.topicByName(name)!)
-    yield* commitSegment(started, [topic, forever, brief])
-    yield* commitSegment(started, [forever, apart])
+    // Only the record of "t" has `VALUE`.
+    const batchIn = (name: string) => [name, segmentBatchOf({ value: name === "t" ? VALUE : name }, log.nowMs()).batch]
+    yield* commitSegment(["t", "forever", "brief"].map(batchIn))
+    yield* commitSegment(["forever", "apart"].map(batchIn))
     yield* place(`local:${WEST}`)
     yield* untilCopied
     const rewrittenOffsets = Effect.gen(function* () {
-      yield* searchShared
-      yield* untilEffect("the shared runs are rewritten", () => sharedBytesOf(log.state) === 0)
+      yield* collect(0)
+      yield* erase
       return [forever, brief, apart].map(({ partitions }) => partitions[0]!.rewrittenRanges[0]?.nextOffset ?? 0)
     })
     assert.deepEqual(yield* rewrittenOffsets, [0, 0, 0], "the search waits for merging")
-    yield* withLimits({ moveSharedAfterMs: 0, moveSharedAgainMs: 0 })
+    skip(3 * HOUR_MS)
     assert.deepEqual(yield* rewrittenOffsets, [1, 0, 0])
     yield* collect(0)
-    assert.deepEqual([yield* regionsWithRecords(started), yield* phaseAfterCheck], [[...REGIONS], "cleaning"])
+    assert.deepEqual([yield* regionsWithRecords, yield* phaseAfterCheck], [[...REGIONS], "cleaning"])
 
-    yield* withLimits({ moveRetentionWaitMs: 0 })
+    skip(10 * DAY_MS)
     assert.deepEqual(yield* rewrittenOffsets, [1, 1, 0])
-    yield* flushAll(cluster)
     yield* collect(0)
-    assert.deepEqual([yield* regionsWithRecords(started), yield* phaseAfterCheck], [[WEST], undefined])
+    assert.deepEqual([yield* regionsWithRecords, yield* phaseAfterCheck], [[WEST], undefined])
     assert.isEmpty([...log.state.moves.values()])
     const { records } = yield* Effect.promise(() => client.fetch("forever", { offset: 0 }))
     assert.deepEqual(

@@ -7,7 +7,7 @@ import { LAST_MERGE_GENERATION } from "#core/log/state/generations.ts"
 import { segmentKey } from "#core/segment/segment-key.ts"
 import { withLimits } from "../../support/limits.ts"
 import { flushAll } from "../rewritten-cluster.ts"
-import { EAST, eventually, startAsyncCluster, WEST } from "./async-cluster.ts"
+import { EAST, EUROPE, eventually, startAsyncCluster, WEST } from "./async-cluster.ts"
 
 /** The topic "eu" has the values from 0 to `count` - 1 at those offsets, each in a segment of its own. */
 const startWithTopic = Effect.fnUntraced(function* (count: number) {
@@ -69,6 +69,23 @@ it.effect.each(["moved", "compacted"])(
       for (const isDryRun of [true, false])
         assert.deepEqual(summaryOf(yield* abandon({ isDryRun })), { lost: [], restored: [3] })
       assert.deepEqual(yield* read("eu"), [0, 1, 2])
+    })
+)
+
+it.effect.each([1, 4])(
+  "a run that lost its deleted records in move number %i is restored from its longer old copy",
+  (moves) =>
+    Effect.gen(function* () {
+      const { log, partition, configure, moveTo, lose, abandon, read } = yield* startWithTopic(3)
+      // The earlier moves join the records into one run, and the later ones take it beyond the generations of merging.
+      for (let move = 0; move < moves; move++) yield* moveTo([EAST, EUROPE][move % 2])
+      const start = { topicId: partition.topic.topicId, partition: 0, offset: 1, position: 0 }
+      yield* log.submit({ kind: "delete-records", starts: [start] })
+      yield* moveTo(WEST)
+      lose(WEST)
+      yield* configure(["meridian.placement", "quorum"])
+      assert.deepEqual(summaryOf(yield* abandon({ isDryRun: false })), { lost: [], restored: [2] })
+      assert.deepEqual(yield* read("eu", 1), [1, 2])
     })
 )
 

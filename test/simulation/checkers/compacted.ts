@@ -49,6 +49,11 @@ export class KeyedLog {
     this.#records.push({ ...record, timestampMs: appendTimeMs ?? record.timestampMs, committedAtMs: this.#nowMs() })
   }
 
+  /** Returns undefined for a tombstone or a marker. */
+  valueAt(offset: number): string | undefined {
+    return this.#records[offset]?.value ?? undefined
+  }
+
   addMarker(): void {
     this.#records.push(undefined)
   }

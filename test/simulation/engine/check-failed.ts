@@ -51,6 +51,7 @@ export const CHECKS = {
     "nothing that the log refers to is deleted, a damaged copy only by who holds a sound one (invariant 8)",
   "orphans-gone": "what nothing refers to is deleted from all buckets when its time has come, and damage is mended",
   freed: "what is deleted leaves buckets and database, after the delay and within a bounded time",
+  erased: "no object in a bucket has a record that was deleted longer ago than the erasure deadline (invariant 21)",
   merged: "a merged segment has each record at its offset, and everything is merged within a bounded time",
   restored: "a rebuild or recovery succeeds, every record of its log is readable, and all work goes on",
   verdict:

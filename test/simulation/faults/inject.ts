@@ -45,6 +45,7 @@ export class Injector {
   /** Schedules the faults, with their times relative to now. */
   schedule(schedule: Schedule): void {
     const { world } = this.#cluster
+    this.#isHealed = false
     for (const scheduled of schedule) {
       world.trace.add("schedule", () => faultText(scheduled))
       world.after(scheduled.atMs, undefined, () => {

@@ -35,6 +35,8 @@ export interface Scenario {
   readonly deletes?: true
   /** Garbage collection runs within seconds, and deleted topics are undeleted (see checkers/freed.ts). */
   readonly frees?: true
+  /** The run continues until the erasure deadline is over (see checkers/erased.ts). */
+  readonly erases?: true
   /** Clients update and delete the keys of compacted topics (see workload/keyed.ts). */
   readonly compacts?: true
   /** The retention time of records and committed offsets. Nothing else deletes them. */
@@ -77,4 +79,22 @@ export interface Scenario {
   readonly hasPools?: true
   /** Whether the agents that copy records for a mirror are killed one after another. */
   readonly killsWorkers?: boolean
+}
+
+export const EVERYTHING: Mix = {
+  kill: 3,
+  stop: 1,
+  freeze: 2,
+  cut: 3,
+  "cut-outside": 2,
+  isolate: 1,
+  slow: 1,
+  "reset-connections": 1,
+  "clock-jump": 1,
+  "database-fault": 5,
+  "database-away": 1,
+  "database-fails-agent": 1,
+  "bucket-fault": 3,
+  "bucket-away": 1,
+  "region-dark": 1
 }

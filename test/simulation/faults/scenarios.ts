@@ -12,56 +12,12 @@ import { migrationScenariosOf } from "../migration/plan.ts"
 import { EARLY_UPGRADE } from "../placements/plan.ts"
 import { ON_COCKROACHDB } from "./cockroachdb-scenario.ts"
 import { type Mix } from "./generate.ts"
-import { type Scenario } from "./scenario.ts"
+import { EVERYTHING, type Scenario } from "./scenario.ts"
 import { SCRUB_KNOBS, STORAGE_KNOBS } from "./storage-knobs.ts"
-
-const EVERYTHING: Mix = {
-  kill: 3,
-  stop: 1,
-  freeze: 2,
-  cut: 3,
-  "cut-outside": 2,
-  isolate: 1,
-  slow: 1,
-  "reset-connections": 1,
-  "clock-jump": 1,
-  "database-fault": 5,
-  "database-away": 1,
-  "database-fails-agent": 1,
-  "bucket-fault": 3,
-  "bucket-away": 1,
-  "region-dark": 1
-}
+import { ERASURE, ON_ZONES, STORAGE } from "./storage-scenarios.ts"
 
 const SHORT = [4_000, 8_000] as const
 const NO_FAULTS: Mix = {}
-
-const STORAGE = {
-  doc: "records and topics are merged, deleted, brought back and freed, beside scrub and repair, while everything fails",
-  mix: { ...EVERYTHING, kill: 5, freeze: 4 },
-  faults: [3, 12],
-  activeMs: [20_000, 45_000],
-  clocks: "slightly-wrong",
-  pace: 4,
-  deletes: true,
-  frees: true,
-  compacts: true,
-  scrub: { intervalMs: 12_000, lookMs: 1_500 },
-  plantMs: 3_000,
-  knobs: {
-    ...SCRUB_KNOBS,
-    ...STORAGE_KNOBS
-  }
-} as const satisfies Scenario
-
-/** The overrides with which `STORAGE` runs on zonal buckets. */
-const ON_ZONES = {
-  buckets: "zones",
-  scrub: undefined,
-  plantMs: 0,
-  // Each deletion first queries all buckets, so deleting one segment at a time cannot keep up with the writes.
-  knobs: { ...STORAGE_KNOBS, deleteKeysMax: portLimits.deleteKeysMax }
-} as const
 
 export const MIRROR_KNOBS: Knobs = {
   formatUpgradeDelayMs: 500,
@@ -268,6 +224,7 @@ export const SCENARIOS = {
     knobs: SCRUB_KNOBS
   },
   storage: STORAGE,
+  erasure: ERASURE,
   exchanged: {
     doc: "a bucket comes back empty, or another cluster's answers in its place for a while: what it lacks is copied to it",
     mix: { kill: 4, stop: 1, freeze: 1, "database-fault": 3, "bucket-fault": 2 },

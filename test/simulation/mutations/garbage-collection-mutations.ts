@@ -3,6 +3,7 @@ import { type Mutation } from "./mutation.ts"
 import { RESTORE_MUTATIONS } from "./restore-mutations.ts"
 
 const FOLDER = "replication/garbage-collection"
+const REWRITE = "replication/rewrite"
 const MARK = `${FOLDER}/mark.ts`
 const ROUND = `${FOLDER}/round.ts`
 const SUMMARY = `${FOLDER}/summary.ts`
@@ -30,6 +31,29 @@ export const GARBAGE_COLLECTION_MUTATIONS: ReadonlyArray<Mutation> = [
     ],
     scenario: "storage",
     caughtBy: LOSES_SEGMENTS
+  },
+  {
+    name: "neighbours-stay",
+    doc: "the eraser does not have the live runs of a segment with deleted records rewritten",
+    edits: [{ file: `${REWRITE}/erasure/check.ts`, find: "yield* shared.submit(check)", replace: "" }],
+    scenario: "erasure",
+    caughtBy: ["erased"]
+  },
+  {
+    name: "deleted-records-copied",
+    doc: "a rewrite copies the deleted records of the run that contains the log start offset",
+    edits: [{ file: `${REWRITE}/rewrite-planning.ts`, find: "isCut && kind", replace: "false && kind" }],
+    scenario: "erasure",
+    caughtBy: ["erased"]
+  },
+  {
+    name: "early-orphans-stay",
+    doc: "the orphans from the first minutes of a timeline are never deleted",
+    edits: [
+      { file: "replication/copies/scrub/background-scrub.ts", find: "scrub.orphanWaitMs)", replace: "Infinity)" }
+    ],
+    scenario: "erasure",
+    caughtBy: ["erased", "orphans-gone"]
   },
   {
     name: "freed-at-once",

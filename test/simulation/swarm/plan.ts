@@ -1,5 +1,6 @@
 /** What a seed of `swarm` decides before anything runs [pure]: its features, and a cluster, topics and faults that have them. */
 import { INLINE_CONFIG, PLACEMENT_CONFIG } from "#core/model/topic-placement.ts"
+import { QUICK_ERASURE } from "../checkers/erased.ts"
 import { FREE_SETTINGS } from "../checkers/freed.ts"
 import { REGIONAL } from "../cluster/bucket-plan.ts"
 import { type ClusterPlan, RARE_POLLS } from "../cluster/cluster.ts"
@@ -212,7 +213,7 @@ const settingsOf = (features: ReadonlySet<Feature>): ClusterPlan["settings"] => 
   ...(features.has("shadow-acls") && { aclMode: "shadow" }),
   ...(features.has("merging") && { mergeDelayMs: 1_000 }),
   // A backup must be younger than the delay, so these seeds shorten it only after their recovery.
-  ...(features.has("garbage-collection") && !features.has("restore") && FREE_SETTINGS)
+  ...(features.has("garbage-collection") && !features.has("restore") && { ...FREE_SETTINGS, ...QUICK_ERASURE })
 })
 
 /** These limits only make background work happen within seconds. */
@@ -221,8 +222,6 @@ const KNOBS: Knobs = {
   ...MIRROR_KNOBS,
   ...EARLY_UPGRADE,
   mirrorQuietMs: 300,
-  moveSharedAfterMs: 2_000,
-  moveSharedAgainMs: 10_000,
   shareLockGraceMs: 3_000,
   spreadFullWindows: 1,
   spreadPartitions: 1,

@@ -206,7 +206,7 @@ export const EFFECTS: Readonly<Record<LogEffect["kind"], Use>> = {
   "offsets-committed": "groups",
   "rewrite-stepped": "merging",
   "move-ended": "move",
-  "shared-ranges-listed": "move",
+  "shared-ranges-listed": "garbage-collection",
   "inline-committed": "inline",
   "inline-declined": "inline",
   "runs-packed": "inline",

@@ -9,20 +9,22 @@ import { type NewTopic } from "./topics.ts"
 
 export interface DeleterOptions {
   readonly pauseMs: number
+  /** Only the first partition of each topic loses records, so that its segments keep live neighbours. */
+  readonly sparesPartitions: boolean
 }
 
 const TO_THE_END = -1
 
 export const deleteRecords = Effect.fnUntraced(function* (
   actor: Actor,
-  { pauseMs, topics }: DeleterOptions & { readonly topics: ReadonlyArray<NewTopic> },
+  { pauseMs, sparesPartitions, topics }: DeleterOptions & { readonly topics: ReadonlyArray<NewTopic> },
   snapshots: SnapshotHistory
 ) {
   const { client, random, truth } = actor
   while (!actor.isOver()) {
     yield* Effect.sleep(random.between(0, 2 * pauseMs))
     const { name, partitions } = random.pick(topics)
-    const partitionIndex = random.whole(0, partitions - 1)
+    const partitionIndex = sparesPartitions ? 0 : random.whole(0, partitions - 1)
     const partition = truth.partition(name, partitionIndex)!
     // The offset is usually inside the log, but may be its end or below its start.
     const offset = random.chance(0.05) ? TO_THE_END : random.whole(0, partition.records.length)

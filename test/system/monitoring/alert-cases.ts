@@ -180,6 +180,14 @@ const cases: readonly AlertCase[] = [
     firing: { 11: [], 29: ['MeridianArchiveBaseOverdue{severity="warning"}'], 31: [] }
   },
   {
+    name: "erasure warns if its deadline stays missed, but not while a restarted cluster catches up",
+    series: {
+      [`meridian_erasure_age_seconds{${east}}`]: "90000x9 600x9 90000+60x40 600x3",
+      [`meridian_erasure_deadline_seconds{${east}}`]: "86400x70"
+    },
+    firing: { 9: [], 40: [], 55: ['MeridianErasureOverdue{severity="warning"}'], 63: [] }
+  },
+  {
     name: "markers page if they stay unpacked, but not after a short delay",
     series: { [`meridian_unpacked_age_seconds{${east}}`]: "2 2 70 2x6 2+60x10 1x5" },
     firing: { 3: [], 5: [], 16: ['MeridianMarkersNotPacked{severity="critical"}'], 23: [] }

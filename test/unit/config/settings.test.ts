@@ -77,6 +77,15 @@ describe("settings", () => {
     assert.match(problemOf({ "bucket.read.hedge.ms": 5_000 }), /^bucket\.read\.hedge\.ms: 5000 is not less than/)
   })
 
+  it("refuse an erasure deadline that garbage collection cannot meet, and raise its default instead", () => {
+    assert.match(
+      problemOf({ "storage.erasure.deadline.ms": 86_400_000 }),
+      /lower those, or raise it to at least 180000000$/
+    )
+    const days = (written) => parseSettings(written).settings.erasureDeadlineMs / 86_400_000
+    assert.deepEqual([days({}), days({ "storage.free.delay.ms": 30 * 86_400_000 })], [14, 60])
+  })
+
   it("take numbers, booleans and text alike", () => {
     const result = parseSettings({
       "num.partitions": "12",

@@ -8,8 +8,8 @@
  * Invariant: every record that is stored outside the target is in a range that lists the record's bucket set. A range
  * may also contain records that are in the target. Transaction markers hold no user data, and are not tracked.
  *
- * Records in the target are listed too if they must leave their segments, because these hold old copies of another
- * topic. Such a range lists `SHARED_SEGMENTS` beside the target.
+ * Records in the target are listed too if they must leave their segments, because these hold dead bytes that must be
+ * erased. Such a range lists `SHARED_SEGMENTS` beside the target.
  */
 import { logLimits } from "#core/log/limits.ts"
 import { list, number, record, text, type ValueOf } from "#core/log/format/field.ts"
@@ -38,6 +38,10 @@ export type MisplacedRanges = ReadonlyArray<MisplacedRange>
 
 /** No bucket set has this name. */
 export const SHARED_SEGMENTS = ""
+
+/** Returns whether all records of the ranges are in the target, and are listed only for the sake of an erasure. */
+export const isOnlyShared = (ranges: MisplacedRanges): boolean =>
+  ranges.every(({ bucketSets }) => bucketSets.length === 2 && bucketSets.includes(SHARED_SEGMENTS))
 
 export const bytesOfRanges = (ranges: MisplacedRanges): number =>
   ranges.reduce((bytes, { basePosition, nextPosition }) => bytes + Math.max(0, nextPosition - basePosition), 0)
@@ -68,7 +72,7 @@ export const withNewTarget = (
   { oldTarget, target }: Readonly<Record<"oldTarget" | "target", string>>
 ): MisplacedRanges => withUnlistedParts(ranges, { ...live, bucketSets: [oldTarget] }, target)
 
-/** Returns the ranges after the span has been found to share its segments with old copies. */
+/** Returns the ranges after the span has been found to share its segments with dead bytes. */
 export const withSharedSpan = (ranges: MisplacedRanges, span: OffsetSpan, target: string): MisplacedRanges =>
   withUnlistedParts(ranges, { ...span, bucketSets: [SHARED_SEGMENTS, target] }, target)
 

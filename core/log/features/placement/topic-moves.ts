@@ -7,7 +7,7 @@
  * seen that change yet, or from the swap of a plan that was sealed before the change. No record can therefore be
  * outside its topic's bucket set without a move that lists it.
  *
- * A topic that shares segments with old copies is rewritten in the same way. Its move has no sources.
+ * A topic that shares segments with dead bytes, such as deleted records or old copies, is rewritten in the same way. Its move has no sources.
  */
 import { type RewritePlan, spansOf } from "../rewrites/format.ts"
 import { bucketSetOfTopic, QUORUM_SET, regionOfLocalSet } from "#core/model/topic-placement.ts"
@@ -39,7 +39,7 @@ export const moveVersionField = record({
 })
 export type MoveVersion = ValueOf<typeof moveVersionField>
 
-/** Offsets of a partition that are in the same segments as another topic's old copies, and their byte positions. */
+/** Offsets of a partition that are in the same segments as dead bytes, and their byte positions. */
 export interface SharedRange extends TopicPartition, OffsetSpan {}
 
 const rangesField = list("misplaced ranges", 5, misplacedRangeField)

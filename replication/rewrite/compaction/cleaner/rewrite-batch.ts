@@ -16,6 +16,7 @@ import { encodeSnappy } from "#core/records/snappy-encoder.ts"
 import { encodeZstd } from "#core/records/zstd-encoder.ts"
 import { encodeLz4Frame } from "#core/records/lz4-encoder.ts"
 import { RecordCursor } from "#core/records/record-cursor.ts"
+import { RecordError } from "#core/records/record-error.ts"
 import { writeVarlong } from "#core/records/build-batch.ts"
 
 const ENCODERS: Readonly<Record<number, (plain: Buffer) => Buffer>> = {
@@ -116,6 +117,23 @@ export const trimmedBatch = (batch: Buffer, offset: number): Buffer => {
   if (records.length === 0) return emptiedBatch(header, -1)
   const bytes = Buffer.concat(records)
   return rewriteBatch(header, { bytes, ranges: [0, bytes.length], count: records.length, maxTimestampMs }, undefined)
+}
+
+/**
+ * Returns the part of consecutive batches from `offset` onwards. A batch that contains the offset stays whole if it cannot
+ * be decoded, which only a topic without record validation allows.
+ */
+export const batchesFrom = (batches: Buffer, offset: number): Buffer => {
+  let at = 0
+  while (at < batches.length && batchHeader.nextOffset(batches, at) <= offset) at += batchHeader.batchBytes(batches, at)
+  if (at === batches.length || batchHeader.baseOffset(batches, at) >= offset) return batches.subarray(at)
+  const end = at + batchHeader.batchBytes(batches, at)
+  try {
+    return Buffer.concat([trimmedBatch(batches.subarray(at, end), offset), batches.subarray(end)])
+  } catch (error) {
+    if (error instanceof RecordError) return batches.subarray(at)
+    throw error
+  }
 }
 
 const withOffsetDelta = (record: Buffer, offsetDelta: number): Buffer => {

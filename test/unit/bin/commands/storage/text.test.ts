@@ -83,5 +83,5 @@ it("explains lost bytes, a compaction that a snapshot pauses, and rewrites for t
   const topics = [{ ...topic, isInSnapshot: true, lostBytes: 2_048 }]
   const text = textOf({ topics, sets: [], sharedBytes: 3_072, freeing: "off" } as never)
   assert.match(text, /^orders .* KiB \(paused by a snapshot\) /m)
-  assert.match(text, /^2(\.0)? KiB of orders were given up.*\n3(\.0)? KiB of other topics are being rewritten/m)
+  assert.match(text, /^2(\.0)? KiB of orders were given up.*\n3(\.0)? KiB of live records are being rewritten/m)
 })

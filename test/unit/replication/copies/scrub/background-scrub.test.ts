@@ -55,6 +55,7 @@ const start = Effect.fnUntraced(function* (
     incarnationOf: () => ({ id: "", emptySinceMs: 0 }),
     exchangedAtMs: () => 0,
     deletesOrphans: false,
+    orphanWaitMs: Infinity,
     epoch: () => epoch.value,
     seq: () => log.state.seq,
     ...change
@@ -263,10 +264,10 @@ describe("latent damage", () => {
 
 describe("an orphan from just before a change of the sequencer", () => {
   const isKept = Effect.fnUntraced(
-    function* (timelineAfter: number, _isArchived: boolean, logBehindMs: number = 0) {
+    function* (timelineAfter: number, _isArchived: boolean, logBehindMs: number = 0, orphanWaitMs: number = Infinity) {
       yield* TestClock.setTime(logBehindMs)
       let timeline = 1
-      const { world, log, pass, epoch } = yield* start(undefined, { timeline: () => timeline })
+      const { world, log, pass, epoch } = yield* start(undefined, { timeline: () => timeline, orphanWaitMs })
       yield* pass(limits.orphanHorizonMs + 2 * scrubLimits.scrubScanMs)
       const { key } = yield* log.put()
       ;[epoch.value, timeline] = [2, timelineAfter]
@@ -288,6 +289,14 @@ describe("an orphan from just before a change of the sequencer", () => {
     Effect.map(isKept(1, true, 3_600_000), (kept) => assert.isTrue(kept))
   )
   it.effect("is kept after a recovery", () => Effect.map(isKept(2, true), (kept) => assert.isTrue(kept)))
+  it.effect(
+    "is deleted after a recovery once the new timeline is old enough, because it may hold deleted records",
+    () =>
+      Effect.gen(function* () {
+        assert.isTrue(yield* Effect.scoped(isKept(2, true, 0, 10 * limits.orphanHorizonMs)))
+        assert.isFalse(yield* Effect.scoped(isKept(2, true, 0, limits.orphanHorizonMs)))
+      })
+  )
   it.effect("is kept until the archive has accepted the log", () =>
     Effect.map(isKept(1, false), (kept) => assert.isTrue(kept))
   )
