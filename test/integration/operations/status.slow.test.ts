@@ -48,10 +48,10 @@ describe("the status of a playground", () => {
     assert.strictEqual(healthy.exitCode, 0, healthy.stderr)
     assert.strictEqual((JSON.parse(healthy.stdout) as ClusterStatus).cluster, "playground")
 
-    // The agents' own port speaks Kafka's protocol too, and does not know the command.
+    // The peer port closes a connection that does not prove its membership.
     const other = await runMeridian("status", "--bootstrap-server", `${HOST}:${kafka + 50}`)
     assert.strictEqual(other.exitCode, 1)
-    assert.match(other.stderr, /does not know the command: it is not a Meridian agent/)
+    assert.match(other.stderr, /does not respond like a Kafka broker/)
 
     process.kill(pidOf(1)!, "SIGKILL")
     // The killed agent may have been the sequencer, if it started first. Writes are then unavailable until the takeover.
