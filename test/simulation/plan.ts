@@ -299,15 +299,7 @@ const generalPlanOf = (seed: number, name: FixedScenarioName, scenario: Scenario
     fetchers: fetchersOf(random, topics, activeMs),
     probers: probersOf(random, scenario.pace ?? 1),
     members: scenario.hasGroups === true ? membersOf(streamOf(seed, "plan/members"), topics) : [],
-    deleters: deletes
-      ? [
-          {
-            pauseMs: random.magnitude(100, 2_000),
-            region: random.pick(REGIONS),
-            sparesPartitions: scenario.erases === true
-          }
-        ]
-      : [],
+    deleters: deletes ? [deleterOf(random, scenario)] : [],
     passers: keepsMs === undefined ? [] : [{ region: random.pick(REGIONS) }],
     keepsMs,
     activeMs,
@@ -467,6 +459,13 @@ const topicsOf = (random: Prng): ReadonlyArray<NewTopic> =>
     partitions: random.whole(1, 3),
     configs: random.chance(0.2) ? { "message.timestamp.type": "LogAppendTime" } : {}
   }))
+
+/** The erasure needs records that are deleted after they were merged with others. */
+const deleterOf = (random: Prng, { erases }: Scenario): Plan["deleters"][number] => ({
+  pauseMs: erases === true ? random.between(3_000, 8_000) : random.magnitude(100, 2_000),
+  region: random.pick(REGIONS),
+  sparesPartitions: erases === true
+})
 
 /** Gives half of the topics small retention limits, so that retention deletes their records. */
 const withBounds = (random: Prng, topic: NewTopic): NewTopic => {
