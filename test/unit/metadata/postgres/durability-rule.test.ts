@@ -42,7 +42,7 @@ it.each([
   ['"a,""(b"', {}, String.raw`"a,\"(b" is unknown`],
   ["ANY 1 (*)", { connected: ["us-west-2", "walreceiver"] }, '"walreceiver" is unknown'],
   [PLACEHOLDER, { connected: [PLACEHOLDER] }, "is unknown"],
-  ["*", { connected: ["pg_basebackup", "walreceiver"] }, "metadata.standby.required=false"],
+  ["*", { connected: ["pg_basebackup", "walreceiver"] }, "metadata.standby.required: false"],
   ['"us-west-2"', { region: null }, "set meridian.region"]
 ])("refuses %s with %o", (waitsFor, facts, fix) => assert.include(judge(waitsFor, facts), fix))
 
