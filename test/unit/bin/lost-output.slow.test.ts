@@ -2,11 +2,13 @@
  * Goal: a command whose output does not arrive says why and does not exit with 0, unless the reader has left.
  * Method: the built program against a cluster in this process. A limit on the size of files stands for a full disk.
  */
-import { execFile } from "node:child_process"
+import { spawn } from "node:child_process"
+import { once } from "node:events"
 import { readdirSync, readFileSync } from "node:fs"
 import { join } from "node:path"
+import { text } from "node:stream/consumers"
 import { Effect, Exit, Scope } from "effect"
-import { afterAll, assert, beforeAll, it } from "vitest"
+import { afterAll, afterEach, assert, beforeAll, it } from "vitest"
 import { startCluster } from "../../integration/cluster.ts"
 import { bundle } from "./meridian-process.ts"
 import { temporaryDirectory } from "./temporary-directory.ts"
@@ -15,14 +17,19 @@ const scope = Scope.makeUnsafe()
 const dir = temporaryDirectory(afterAll)
 const env = { ...process.env, NODE: process.execPath, PROGRAM: bundle, MERIDIAN_BOOTSTRAP_SERVER: "" }
 
+/** The process groups of the shells that are running. */
+const groups = new Set<number>()
+afterEach(() => groups.forEach((pid) => process.kill(-pid, "SIGKILL")))
+
 /** After `fill N`, a file takes N KiB. */
-const shell = (line: string) =>
-  new Promise<{ code: unknown; stdout: string; stderr: string }>((resolve) => {
-    const script = `set -o pipefail; meridian() { "$NODE" "$PROGRAM" "$@"; }; fill() { ulimit -f $1; }; ${line}`
-    execFile("bash", ["-c", script], { env, cwd: dir }, (error, stdout, stderr) =>
-      resolve({ code: error?.code ?? 0, stdout, stderr })
-    )
-  })
+const shell = async (line: string) => {
+  const script = `set -o pipefail; meridian() { "$NODE" "$PROGRAM" "$@"; }; fill() { ulimit -f $1; }; ${line}`
+  const child = spawn("bash", ["-c", script], { env, cwd: dir, detached: true, stdio: ["ignore", "pipe", "pipe"] })
+  groups.add(child.pid!)
+  const exit = once(child, "exit").finally(() => groups.delete(child.pid!))
+  const [[code], stdout, stderr] = await Promise.all([exit, text(child.stdout), text(child.stderr)])
+  return { code, stdout, stderr }
+}
 
 beforeAll(async () => {
   const { agents } = await Effect.runPromise(Scope.provide(startCluster({}), scope))
