@@ -105,7 +105,7 @@ export const claimOfIdentity = (
   const why =
     `it belongs to cluster ${identity.clusterId}, this database to cluster ${clusterId}: ` +
     "use the database and the buckets of one cluster, or give each cluster buckets of its own. " +
-    "If the bucket's database is lost, run `meridian metadata rebuild`"
+    "If the bucket's database is lost, run `meridian metadata rebuild --config FILE`"
   return { kind: "refuse", why }
 }
 

@@ -28,7 +28,7 @@ type Verdict =
 
 const FIXES = {
   "the archive":
-    "run `meridian metadata rebuild` if its database is lost, correct metadata.url, or use empty buckets to start a new cluster",
+    "run `meridian metadata rebuild --config FILE` if its database is lost, correct metadata.url, or use empty buckets to start a new cluster",
   segments: "restore the database, correct metadata.url, or use empty buckets to start a new cluster"
 }
 

@@ -114,7 +114,8 @@ const RESUMED =
 const EARLIER_RECORDS =
   "their records from before that time are in no export, but may have been committed. Read them with isolation.level=read_uncommitted"
 const OF_MIRRORS = "of mirrors, which copy their records again. Repeat any carry-over that ran after that time"
-const KEPT = "refused and skipped records stay in the buckets: `meridian metadata refused` lists and exports them"
+const KEPT =
+  "refused and skipped records stay in the buckets: `meridian metadata refused --config FILE` lists and exports them"
 const OF_LOST_TOPICS = "restart: the consumers of any topic that was created, extended or promoted after that time"
 const CAUGHT_UP = "when their mirror has caught up"
 const FAILING_PRODUCERS =

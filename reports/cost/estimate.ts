@@ -271,7 +271,7 @@ const deletedNotes = (buckets: ReadonlyArray<PricedBucket>, prices: PriceTable):
   [...new Set(buckets.map(({ kind }) => kind))].flatMap((kind) => {
     const { deletedDays } = prices[kind]
     if (deletedDays === 0) return []
-    return `${kind} retains and bills deleted objects for ${deletedDays} days, which is included in storage: \`meridian buckets check\` shows whether your bucket does, and \`"deletedDays"\` in --prices changes the assumption`
+    return `${kind} retains and bills deleted objects for ${deletedDays} days, which is included in storage: \`meridian buckets check --config FILE\` shows whether your bucket does, and \`"deletedDays"\` in --prices changes the assumption`
   })
 
 /**

@@ -172,7 +172,7 @@ describe("a server that cannot be used says so in one line:", () => {
         make,
         "Misconfigured",
         /may not create tables .*42501/,
-        /GRANT CREATE ON SCHEMA public TO .*or run `meridian metadata migrate`/
+        /GRANT CREATE ON SCHEMA public TO .*or run `meridian metadata migrate --config FILE`/
       )
       yield* postgres.make(optionsOf(serverOf(database)))
       yield* query(database, `GRANT SELECT ON ALL TABLES IN SCHEMA public TO ${user}`)
@@ -209,14 +209,14 @@ describe("a server that cannot be used says so in one line:", () => {
       assertMessage(
         error,
         "Misconfigured",
-        /schema version 0 of \d+: run `meridian metadata migrate`.*metadata\.migrate/
+        /schema version 0 of \d+: run `meridian metadata migrate --config FILE`.*metadata\.migrate/
       )
       assert.lengthOf(yield* query(database, "SELECT 1 FROM pg_tables WHERE schemaname = 'public'"), 0)
       const early = yield* Effect.flip(store.tail(0))
       assertMessage(
         early,
         "Misconfigured",
-        /some of Meridian's tables or columns are missing from database .*run `meridian metadata migrate`/
+        /some of Meridian's tables or columns are missing from database .*run `meridian metadata migrate --config FILE`/
       )
       yield* postgres.make(optionsOf(serverOf(database)))
       yield* prepare({ migrate: "manual" })

@@ -56,7 +56,7 @@ export const goalDurability = (
   if (goal === "region") return { kind, survives: "region" }
   if (goal === undefined)
     return { kind, survives: "unknown", why: `the survival goal of CockroachDB is unknown: ${why}` }
-  const fix = why ?? "give it three regions of the topology, and run `meridian metadata migrate`"
+  const fix = why ?? "give it three regions of the topology, and run `meridian metadata migrate --config FILE`"
   return { kind, survives: "server", why: `CockroachDB does not have the survival goal REGION FAILURE: ${fix}` }
 }
 

@@ -145,12 +145,12 @@ const statementMessage = (code: string, error: unknown, statement: string, serve
       return readOnlyMessage(server)
     case UNDEFINED_TABLE:
     case "42703":
-      return `some of Meridian's tables or columns are missing from database "${server.database}" at ${at} (${server.field}): ${reason}; run \`meridian metadata migrate\``
+      return `some of Meridian's tables or columns are missing from database "${server.database}" at ${at} (${server.field}): ${reason}; run \`meridian metadata migrate --config FILE\``
     case "42501":
       if (statement.startsWith("migration-")) {
         return (
           `user "${server.user}" may not create tables in database "${server.database}" at ${at} (${server.field}): ${reason}; ` +
-          `GRANT CREATE ON SCHEMA public TO ${quoteName(server.user)}, or run \`meridian metadata migrate\` as a user with that permission`
+          `GRANT CREATE ON SCHEMA public TO ${quoteName(server.user)}, or run \`meridian metadata migrate --config FILE\` as a user with that permission`
         )
       }
       return `user "${server.user}" lacks a permission in database "${server.database}" at ${at} (${server.field}): ${reason}; grant it`

@@ -29,7 +29,7 @@ interface WatchParts {
   readonly configure: Configure | undefined
 }
 
-const RUN_MIGRATE = "run `meridian metadata migrate`"
+const RUN_MIGRATE = "run `meridian metadata migrate --config FILE`"
 
 export class RegionConfigWatch {
   private readonly parts: WatchParts

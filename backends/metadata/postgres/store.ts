@@ -158,7 +158,7 @@ const prepare = Effect.fnUntraced(function* (
   if (found.version < found.versionKnown || found.identity === undefined || createsRing) {
     if (how.migrate === "manual") {
       return yield* fail(
-        `the database has schema version ${found.version} of ${found.versionKnown}: run \`meridian metadata migrate\` ` +
+        `the database has schema version ${found.version} of ${found.versionKnown}: run \`meridian metadata migrate --config FILE\` ` +
           "(metadata.migrate is manual)"
       )
     }

@@ -86,5 +86,5 @@ const lostFailure = (path: string): Failure => ({
   reason: "Misconfigured",
   outcome: "definite",
   isFileLost: true,
-  message: `the database file ${path} was removed or replaced while it was open; stop all agents, and put it back or run \`meridian metadata rebuild\``
+  message: `the database file ${path} was removed or replaced while it was open; stop all agents, and put it back or run \`meridian metadata rebuild --config FILE\``
 })

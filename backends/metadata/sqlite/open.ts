@@ -83,8 +83,8 @@ const explain = (name: string, text: string): string => {
 }
 
 const REPLACE_FILE =
-  "Stop all agents, move the file and its -wal and -shm files aside, and run `meridian metadata rebuild`. " +
-  "If the cluster has no archive, copy a complete backup to its place, and run `meridian metadata recover`"
+  "Stop all agents, move the file and its -wal and -shm files aside, and run `meridian metadata rebuild --config FILE`. " +
+  "If the cluster has no archive, copy a complete backup to its place, and run `meridian metadata recover --config FILE`"
 
 const FULL_DISK = "disk full: free up space on the disk of the metadata database, or move its file to a larger disk"
 

@@ -146,12 +146,12 @@ export const problemOf = (found: Inspection, { endpoint, cluster, migrate }: Exp
     return otherClusterText(schema.identity.cluster, cluster)
   }
   if (schema.version < schema.versionKnown && migrate === "manual") {
-    return `schema version ${schema.version} of ${schema.versionKnown}: run \`meridian metadata migrate\` (metadata.migrate is manual)`
+    return `schema version ${schema.version} of ${schema.versionKnown}: run \`meridian metadata migrate --config FILE\` (metadata.migrate is manual)`
   }
   if (!mayMigrate) {
     return (
       `user "${endpoint.user}" cannot create tables: GRANT CREATE ON SCHEMA public TO "${endpoint.user}", ` +
-      "or run `meridian metadata migrate` as a user who can"
+      "or run `meridian metadata migrate --config FILE` as a user who can"
     )
   }
   return permissionsMissing.length === 0

@@ -96,7 +96,7 @@ export const recoverFromArchive = (
 
 const GAP_FIX = {
   rebuild:
-    "Make the other buckets available, or restore a backup and run `meridian metadata recover --without-archive`",
+    "Make the other buckets available, or restore a backup and run `meridian metadata recover --config FILE --without-archive`",
   recover: "Make the other buckets available, or add --without-archive to continue from the database alone"
 }
 
@@ -132,7 +132,7 @@ const openRun = Effect.fnUntraced(function* (
 
 const NO_ARCHIVE =
   "the buckets have no archive. Check the topology file. If the cluster ran a version before 0.5.0 without an archive, " +
-  "restore a backup, and run `meridian metadata recover`"
+  "restore a backup, and run `meridian metadata recover --config FILE`"
 
 const UNFINISHED_LOAD =
   "an interrupted command has begun to replace the contents of this database with the archive: repeat that command, or restore the backup again"
@@ -291,7 +291,7 @@ const requireNoForgedAccess = ({ custody }: ArchivedCluster, state: LogState): E
   wouldExposeAccess(custody, state)
     ? failed(
         "the archive has users or ACLs, but no secret protects it, so they may be forged: " +
-          "restore a backup, and run `meridian metadata recover --without-archive`"
+          "restore a backup, and run `meridian metadata recover --config FILE --without-archive`"
       )
     : Effect.void
 
@@ -321,12 +321,12 @@ const inspectDatabase = Effect.fnUntraced(function* (
     if (tail.state.storedTopics().length === 0) return "empty"
     return yield* invalid(
       `the database belongs to cluster ${clusterId}, and the buckets to cluster ${view.state.clusterId}: ` +
-        "correct the buckets, or put an empty database into metadata.url and run `meridian metadata rebuild`"
+        "correct the buckets, or put an empty database into metadata.url and run `meridian metadata rebuild --config FILE`"
     )
   }
   if (flags.command === "rebuild" && !isOpen(yield* readLosses(store, SHARD))) {
     return yield* invalid(
-      "the database is not empty: put an empty database into metadata.url, or run `meridian metadata recover` to keep this one. " +
+      "the database is not empty: put an empty database into metadata.url, or run `meridian metadata recover --config FILE` to keep this one. " +
         "If a rebuild has just filled it, that rebuild has finished, and agents can start"
     )
   }
@@ -334,7 +334,7 @@ const inspectDatabase = Effect.fnUntraced(function* (
   if (standing !== "forked") return standing
   return yield* failed(
     "the database has continued with other rows than the archive has. To keep the database's rows, run " +
-      "`meridian metadata recover --without-archive`. To keep the archive's, run `meridian metadata rebuild` with an empty database"
+      "`meridian metadata recover --config FILE --without-archive`. To keep the archive's, run `meridian metadata rebuild --config FILE` with an empty database"
   )
 })
 

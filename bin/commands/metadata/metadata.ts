@@ -106,8 +106,8 @@ export const openToRead = Effect.fnUntraced(function* (
   if (metadata.kind === "postgres") return yield* requireUsable(yield* connect(topology, use), topology)
   if (existsSync(metadata.file)) return yield* openFile(metadata)
   return yield* invalid(
-    `the metadata database ${metadata.file} does not exist: correct metadata.url, or run \`meridian metadata rebuild\` if it is lost. ` +
-      "For a new cluster, start an agent or run `meridian metadata migrate`"
+    `the metadata database ${metadata.file} does not exist: correct metadata.url, or run \`meridian metadata rebuild --config FILE\` if it is lost. ` +
+      "For a new cluster, start an agent or run `meridian metadata migrate --config FILE`"
   )
 })
 
@@ -124,7 +124,7 @@ const requireUsable = (
 ): Effect.Effect<MetadataStore["Service"], CommandFailed> => {
   if (version < versionKnown) {
     return invalid(
-      `the metadata database has schema version ${version} of ${versionKnown}: run \`meridian metadata migrate\``
+      `the metadata database has schema version ${version} of ${versionKnown}: run \`meridian metadata migrate --config FILE\``
     )
   }
   return identity === undefined || identity.cluster === cluster

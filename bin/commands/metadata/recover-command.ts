@@ -95,6 +95,6 @@ export const checkArchive = Effect.fnUntraced(function* (config: TopologySource)
   const compared = `compared the log state at row ${seq} of timeline ${timeline}, ${pages} index pages and ${lists} segment lists`
   const verdict = isEqual ? ["the archive rebuilds the database"] : listed("differences", differences)
   const fix =
-    "the archive differs from the database: stop the agents, and run `meridian metadata recover --without-archive --accept --accept-gaps`, which writes it again"
+    "the archive differs from the database: stop the agents, and run `meridian metadata recover --config FILE --without-archive --accept --accept-gaps`, which writes it again"
   return yield* printReport({ isEqual, ...proof }, () => linesText([compared, ...verdict]), isEqual ? undefined : fix)
 }, quietly)

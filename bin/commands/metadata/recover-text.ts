@@ -45,7 +45,7 @@ export const describeLoss = Effect.fnUntraced(function* (
 
 const COLLECTED =
   "records from before and after that time, because garbage collection may have deleted their segments since. " +
-  "Prefer a newer backup, or run `meridian scrub` afterwards, which lists the deleted segments that the log refers to"
+  "Prefer a newer backup, or run `meridian scrub --config FILE` afterwards, which lists the deleted segments that the log refers to"
 
 export const nextStepText = (
   { command = "recover", config, withoutArchive, topicName = [] }: RecoverFlags,

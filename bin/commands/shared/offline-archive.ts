@@ -18,7 +18,7 @@ import { explainLog, openLog } from "./offline-log.ts"
 import { print } from "./output.ts"
 
 const NOT_ARCHIVED =
-  "the change is in the database, but not in the archive yet: `meridian metadata rebuild` would lose it until an agent has archived it\n"
+  "the change is in the database, but not in the archive yet: a rebuild would lose it until an agent has archived it\n"
 
 /**
  * Fails if a rebuild has replaced the database. Running agents check that themselves. If the buckets are unavailable,

@@ -29,13 +29,15 @@ export const openLog = Effect.fnUntraced(function* (
   yield* Effect.mapError(Effect.andThen(logClock.sample, tail.restore), explainMetadata)
   const hole = yield* Effect.mapError(readOn(tail), explainLog)
   if (hole !== undefined && whole === "whole") {
-    return yield* failed(`the log has a hole: ${hole}; run \`meridian metadata recover\` for instructions`)
+    return yield* failed(
+      `the log has a hole: ${hole}; run \`meridian metadata recover --config FILE\` for instructions`
+    )
   }
   const { clusterId } = tail.state
   if (clusterId === undefined) {
     return yield* failed(
       "the log in the database is empty: no agent has ever started with it, so there is nothing to check. " +
-        "If the cluster's database is lost, run `meridian metadata rebuild`"
+        "If the cluster's database is lost, run `meridian metadata rebuild --config FILE`"
     )
   }
   const source: ScrubSource = {

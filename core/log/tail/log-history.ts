@@ -19,7 +19,7 @@ import { firstOffsetAfter } from "#core/log/state/topic-state.ts"
 type Store = Pick<MetadataStore["Service"], "progress" | "noteProgress" | "read" | "tail" | "verifyPrimary">
 type Position = Pick<LogStopped, "shard" | "seq">
 
-export const LOSS_FIX = "`meridian metadata recover` shows what was lost and lets agents start again"
+export const LOSS_FIX = "`meridian metadata recover --config FILE` shows what was lost and lets agents start again"
 
 /** Returns the error with which an agent stops when it finds a recorded loss. */
 export const lossError = (at: Position): LogStopped =>
@@ -30,13 +30,13 @@ export const replacedError = (at: Position): LogStopped =>
   new LogStopped(
     at,
     "the buckets belong to a later database. If the cluster was rebuilt in another database, correct metadata.url. " +
-      "If this database was restored from a backup, run `meridian metadata recover`"
+      "If this database was restored from a backup, run `meridian metadata recover --config FILE`"
   )
 
 const unfinishedRebuildError = (at: Position): LogStopped =>
   new LogStopped(
     at,
-    "the rebuild of this database has not finished. If `meridian metadata rebuild` has stopped, run it again with the same flags"
+    "the rebuild of this database has not finished. If it has stopped, run `meridian metadata rebuild --config FILE` again with the same flags"
   )
 
 const LOSS_NOTES = "log-loss-"

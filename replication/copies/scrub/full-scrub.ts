@@ -193,7 +193,8 @@ export const findOrphanDeletionRisk = (
   })
 }
 
-export const UNFINISHED_SALVAGE = "the database has lost rows: first complete `meridian metadata rebuild` or `recover`"
+export const UNFINISHED_SALVAGE =
+  "the database has lost rows: first complete `meridian metadata rebuild --config FILE` or `recover`"
 
 /** Returns whether the finding still needs attention. Orphans never do. */
 export const isUnresolved = ({ kind, outcome }: ScrubFinding): boolean => kind !== "orphan" && !hasCopy(outcome)

@@ -145,4 +145,4 @@ const nextWriterId = (id: Uuid): Uuid => `${((Number.parseInt(id[0]!, 16) + 1) %
 export const laterLogText = ({ bucket, key }: NonNullable<RestoreGuards["later"]>): string =>
   `bucket ${bucket} was used with a later log than this database has (${key}): the database comes from a backup, or is a copy of ` +
   "one that is in use. Nothing is deleted from buckets. Use the later database. If it is lost permanently, delete that object " +
-  "from all buckets, or stop the agents and run `meridian metadata recover`"
+  "from all buckets, or stop the agents and run `meridian metadata recover --config FILE`"

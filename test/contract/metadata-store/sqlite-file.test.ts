@@ -26,7 +26,7 @@ const assertLost = (error: MetadataError, path: string): void => {
   assert.deepEqual([error.reason, error.outcome, error.isRetryable], ["Misconfigured", "definite", false])
   assert.include(
     error.message,
-    `the database file ${path} was removed or replaced while it was open; stop all agents, and put it back or run \`meridian metadata rebuild\``
+    `the database file ${path} was removed or replaced while it was open; stop all agents, and put it back or run \`meridian metadata rebuild --config FILE\``
   )
 }
 

@@ -82,7 +82,7 @@ describe("a file that cannot be used", () => {
       const { message } = explainMetadata(yield* openError(file))
       assert.match(
         message,
-        /^the metadata database: \S+: the file is damaged or incomplete .* `meridian metadata recover`$/
+        /^the metadata database: \S+: the file is damaged or incomplete .* `meridian metadata recover --config FILE`$/
       )
     })
   )

@@ -289,7 +289,7 @@ describe("playground", () => {
     assert.strictEqual(exitCode, 2)
     assert.match(
       stderr,
-      /^meridian: .*does not exist, but .*: us-east-1, us-west-2, eu-west-1; run `meridian metadata rebuild`/m
+      /^meridian: .*does not exist, but .*: us-east-1, us-west-2, eu-west-1; run `meridian metadata rebuild --config FILE`/m
     )
     assert.isFalse(existsSync(join(dir, "metadata.db")))
     for (const name of database) if (!name.endsWith("-shm")) cpSync(join(backup, name), join(dir, name))

@@ -34,27 +34,40 @@ it("lists every top-level command in a group", () => {
   for (const { group } of meridian.subcommands) assert.isString(group)
 })
 
-it.effect(
-  "the commands that the status and the alerts suggest have their arguments, and name a topology if they need one",
-  () =>
-    Effect.gen(function* () {
-      const texts = globSync(["reports/status/**/*.ts", "terraform/dashboards/rules.yaml"]).map((file) =>
-        readFileSync(file, "utf8")
-          .replaceAll(/\/\*\*.*?\*\/|\/\/ .*?$/gms, "")
-          .replaceAll(/\$\{.*?\}|\{\{.*?\}\}/g, "NAME")
-      )
-      const lines = new Set(texts.flatMap((text) => text.match(/(?<=[ "\\]`)meridian\s[^`\\]+/g) ?? []))
-      assert.isAbove(lines.size, 15)
-      for (const line of lines) {
-        const words = line.split(/\s+/)
-        const [path, command] = commandsBelow("meridian", meridian).findLast(([each]) =>
-          `${words.join(" ")} `.startsWith(`${each} `)
-        )!
-        const { flags } = yield* parse(command, ["--help"])
-        if (flags.some(({ name }) => name === "config")) assert.include(words, "--config", line)
-        yield* parse(command, words.slice(path.split(" ").length))
-      }
-    })
+/** Returns the commands that the messages in these files suggest. */
+const suggestedIn = (patterns: ReadonlyArray<string>, exclude: ReadonlyArray<string> = []) => {
+  const texts = globSync(patterns, { exclude }).map((file) =>
+    readFileSync(file, "utf8")
+      .replaceAll(/\/\*\*.*?\*\/|\/\/ .*?$/gms, "")
+      .replaceAll(/\$\{.*?\}|\{\{.*?\}\}/g, "NAME")
+  )
+  const lines = new Set(texts.flatMap((text) => text.match(/(?<=[ "\\]`)meridian\s[^`\\]+/g) ?? []))
+  assert.isAbove(lines.size, 15)
+  return Array.from(lines, (line) => {
+    const words = line.split(/\s+/)
+    const [path, command] = commandsBelow("meridian", meridian).findLast(([each]) =>
+      `${words.join(" ")} `.startsWith(`${each} `)
+    )!
+    return { line, command, args: words.slice(path.split(" ").length) }
+  })
+}
+
+it.effect("the commands that the status and the alerts suggest have their arguments", () =>
+  Effect.gen(function* () {
+    for (const { command, args } of suggestedIn(["reports/status/**/*.ts", "terraform/dashboards/rules.yaml"]))
+      yield* parse(command, args)
+  })
+)
+
+it.effect("a command that a message or an alert suggests names a topology if it needs one", () =>
+  Effect.gen(function* () {
+    const sources = ["{backends,bin,core,regions,replication,reports}/**/*.ts", "terraform/dashboards/rules.yaml"]
+    // The texts of the settings are a part of the manual.
+    for (const { line, command, args } of suggestedIn(sources, ["core/config/settings.ts"])) {
+      const names = (yield* parse(command, ["--help"])).flags.map(({ name }) => name)
+      if (names.includes("config") && !names.includes("bootstrap-server")) assert.include(args, "--config", line)
+    }
+  })
 )
 
 describe.each(commandsBelow("meridian", meridian))("%s", (path, command) => {

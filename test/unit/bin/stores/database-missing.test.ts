@@ -67,7 +67,10 @@ describe("a database that does not exist", () => {
       yield* archived.bucket.store.put(closedKeyOf(1, 7), [Buffer.from("x")])
       for (const other of [bucketOf("empty"), yield* withSegment("full")]) {
         const { message } = yield* Effect.flip(refuse(missingFile(), [other, archived]))
-        assert.include(message, "hold the archive of an existing cluster: archived; run `meridian metadata rebuild`")
+        assert.include(
+          message,
+          "hold the archive of an existing cluster: archived; run `meridian metadata rebuild --config FILE`"
+        )
       }
     })
   )

@@ -28,7 +28,7 @@ it("a resumed salvage does not hide that records were refused", () => {
     w.setAll(objects)
     if (!w.killBeforeWrite(n)) break
     const report = w.rebuild()
-    if (!report.includes("`meridian metadata refused`")) silent.push(n)
+    if (!report.includes("`meridian metadata refused --config FILE`")) silent.push(n)
   }
   assert.deepEqual(silent, [])
 })
