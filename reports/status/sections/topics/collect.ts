@@ -3,6 +3,7 @@ import { Effect } from "effect"
 import { OTHER_TOPICS } from "#core/agent/topic-traffic.ts"
 import { effectiveTopicConfig } from "#core/config/topic-config.ts"
 import { type GroupLag, surveyLags } from "#core/groups/coordinator/group-lag.ts"
+import { isBehind, type Pace, paceOf, urgencyOf } from "#core/groups/rules/pace.ts"
 import { isMirrored } from "#core/log/features/ownership/topic-ownership.ts"
 import { ALL_BROKERS } from "#core/log/format/resource.ts"
 import { type LogState, type TopicState } from "#core/log/state/log-state.ts"
@@ -13,6 +14,7 @@ import { byName } from "../../overview/assemble.ts"
 import { statusLimits } from "../../limits.ts"
 import { SLICE } from "../../overview/log-facts.ts"
 import { type Collector, defineSection, Largest, type StatusSource } from "../../collector.ts"
+import { type GroupMarks, GroupWatch } from "../../group-watch.ts"
 import { lagFieldsOf } from "../../lag.ts"
 import {
   type Consumer,
@@ -23,7 +25,7 @@ import {
   type TopicStatus
 } from "./view.ts"
 
-export const collector: Collector<TopicsFields> = {
+export const makeCollector = (watch: GroupWatch["Service"]): Collector<TopicsFields> => ({
   collect: Effect.fnUntraced(function* ({ topics, reports, stateOfTopic, log: { state } }: StatusSource) {
     const { statusListedMax, statusGroupPartitionsMax, statusPartitionsMax } = statusLimits
     const traffic = Map.groupBy(
@@ -38,7 +40,7 @@ export const collector: Collector<TopicsFields> = {
       }))
       .toSorted(byAttention)
       .slice(0, statusListedMax)
-    const consumers = yield* findConsumers(state, listed)
+    const consumers = yield* findConsumers(state, listed, watch.marks())
     const snapshots = findSnapshots(state)
     const partitionsMax = Math.min(statusGroupPartitionsMax, Math.floor(statusPartitionsMax / listed.length))
     const yieldAfter = makeYielder(SLICE)
@@ -60,9 +62,9 @@ export const collector: Collector<TopicsFields> = {
   withoutConfigs: ({ topics }) => ({
     topics: { ...topics, shown: topics.shown.map((topic) => ({ ...topic, retention: null })) }
   })
-}
+})
 
-export const section = defineSection(view, collector)
+export const section = defineSection(view, Effect.map(GroupWatch, makeCollector))
 
 /** The listed topics share a limit on their partitions, so the page asks for those of the topic that is open. */
 export const withAllPartitions = ({ topics }: TopicsFields, state: LogState, name?: string): TopicsFields => {
@@ -108,15 +110,35 @@ const findSnapshots = (state: LogState): ReadonlyMap<string, Largest<string>> =>
   return byTopic
 }
 
+/** Returns the worst pace in each topic in which the group is stalled or slow, by the topic's name. */
+const findBehind = (group: GroupLag, marks: GroupMarks): ReadonlyMap<string, Pace> => {
+  const paces = new Map<string, Pace>()
+  const own = marks.get(group.groupId)
+  if (own === undefined) return paces
+  group.forEachPartition((log, _offset, lag) => {
+    const pace = paceOf(own.get(log), lag)
+    if (isBehind(pace) && paces.get(log.topic.name) !== "stalled") paces.set(log.topic.name, pace)
+  }, 0)
+  return paces
+}
+
 /** Visits every committed offset and start offset once, and returns the consumers of each listed topic by its name. */
-const findConsumers = Effect.fnUntraced(function* (state: LogState, listed: ReadonlyArray<TopicStatus>) {
+const findConsumers = Effect.fnUntraced(function* (
+  state: LogState,
+  listed: ReadonlyArray<TopicStatus>,
+  marks: GroupMarks
+) {
   const consumers = new Map(listed.map(({ name }) => [name, new Largest<Consumer>(statusLimits.statusNamesMax)]))
   const yieldAfter = makeYielder(SLICE)
   const { ofGroup, ofShareGroup } = surveyLags(state)
-  const add = ({ groupId, byTopic, isLowerBound }: GroupLag, kind: Pick<Consumer, "isShareGroup">): void => {
+  const add = (group: GroupLag, kind: Pick<Consumer, "isShareGroup">): void => {
+    const { groupId, byTopic, isLowerBound } = group
+    const paces = findBehind(group, marks)
     for (const [{ name, partitions }, own] of byTopic) {
-      consumers.get(name)?.add(own.lag + own.missed, () => ({
+      const pace = paces.get(name)
+      consumers.get(name)?.add(urgencyOf(pace, own.lag + own.missed), () => ({
         group: truncate(groupId),
+        ...(pace && { pace }),
         ...lagFieldsOf({ ...own, isLowerBound: isLowerBound && own.partitions < partitions.length }),
         ...kind
       }))

@@ -1,5 +1,6 @@
 /** The topics: their state, placement, traffic, size and retention, and their partitions and consumers [pure]. */
 import { bytesText, durationText, firstItemsText } from "#core/model/text/formatting.ts"
+import { type Pace } from "#core/groups/rules/pace.ts"
 import { isServing, type Overview, type TopicCondition, type Traffic } from "../../overview/overview.ts"
 import { type Shortened } from "#core/model/collections/shortened.ts"
 import {
@@ -14,7 +15,7 @@ import {
   UNKNOWN,
   WRITTEN
 } from "../../cell.ts"
-import { lagCell, type LagFields } from "../../lag.ts"
+import { conditionCell, lagCell, type LagFields } from "../../lag.ts"
 import { type Block, facts, nameOf, note, onPage, type SectionView, sortedBy, table } from "../../view.ts"
 import { snapshotAdvice } from "../snapshots/view.ts"
 
@@ -41,7 +42,7 @@ export interface TopicStatus extends Traffic {
   /** The names of the snapshots that keep records of the topic. Absent if there are none. */
   readonly snapshots?: Shortened<string>
   readonly largestPartitions?: ReadonlyArray<PartitionSize>
-  /** The groups that consume the topic or have offsets in it, by descending lag. */
+  /** The groups that consume the topic or have offsets in it: the stalled and slow ones, and then by descending lag. */
   readonly consumers?: Shortened<Consumer>
 }
 
@@ -64,6 +65,8 @@ export interface PartitionSize {
 export interface Consumer extends LagFields {
   readonly group: string
   readonly lag: number
+  /** Absent unless the group is stalled or slow in this topic. */
+  readonly pace?: Pace
   readonly isShareGroup?: true
 }
 
@@ -147,6 +150,8 @@ const retentionCell = ({ retention }: TopicStatus): Content => {
   return parts.filter((part) => part !== false).join(", ") || "unlimited"
 }
 
+const PACE: Column<Consumer> = { head: "pace", cell: (row) => (row.pace ? conditionCell(row) : NONE) }
+
 const detailsOf = (topic: TopicStatus, problems: Overview["problems"]): ReadonlyArray<Block> => [
   ...problems
     .filter(({ topics }) => topics?.shown.includes(topic.name))
@@ -163,7 +168,8 @@ const detailsOf = (topic: TopicStatus, problems: Overview["problems"]): Readonly
         kind: "name",
         cell: ({ group, isShareGroup }) => (isShareGroup ? `${group} (share group)` : group)
       },
-      { head: "lag", kind: "number", cell: (row) => lagCell(row, exactText) }
+      { head: "lag", kind: "number", cell: (row) => lagCell(row, exactText) },
+      ...(topic.consumers?.shown.some(({ pace }) => pace !== undefined) ? [PACE] : [])
     ]
   }),
   table(sortedBy({ total: topic.partitions, shown: topic.largestPartitions ?? [] }, partitionText), {

@@ -13,7 +13,7 @@ import { renderProblems } from "#reports/status/page/panels.ts"
 import { statusLimits } from "#reports/status/limits.ts"
 import { makeCollector } from "#reports/status/sections/groups/collect.ts"
 import { makeCollector as makeSharesCollector } from "#reports/status/sections/share-groups/collect.ts"
-import { collector as topicsCollector } from "#reports/status/sections/topics/collect.ts"
+import { makeCollector as makeTopicsCollector } from "#reports/status/sections/topics/collect.ts"
 import { section as topicsView } from "#reports/status/sections/topics/view.ts"
 import { section as snapshotsSection } from "#reports/status/sections/snapshots/collect.ts"
 import { statusText } from "../../../../bin/commands/status/text.ts"
@@ -256,6 +256,25 @@ describe("stalled groups among new consumers and many stopped groups with more l
     )
   })
 
+  it("come first among the groups of their topic", () => {
+    const others = manyGroups(statusLimits.statusNamesMax, () => [["orders", 0, END - 700]])
+    const crowded = stateWith({ ...others, ...active }, { topics: [state.topicByName("orders")] })
+    const ofTopics = statusOf({}, { state: crowded, collector: makeTopicsCollector({ marks: () => marks }) })
+    assert.deepEqual(
+      ofTopics.topics.shown[0].consumers.shown.slice(0, 3).map(({ group, pace }) => [group, pace]),
+      [
+        ["it's stuck", "stalled"],
+        ["-stuck", "stalled"],
+        ["group-0", undefined]
+      ]
+    )
+    const table = topicsView
+      .view(ofTopics)[0]
+      .rows.shown[0].details()
+      .find((block) => block.rows)
+    assert.include(table.rows.shown[0].cells().at(-1), { text: "stalled" })
+  })
+
   it("are named beside the problems, but leave the cluster healthy", () => {
     const text = "2 consumer groups are stalled: -stuck, it's stuck"
     assert.include(statusText(status), `${text}\nthe cluster itself has no problems\n`)
@@ -384,7 +403,7 @@ describe("the topics in the status", () => {
         ]
       }
     })
-    assert.isNull(topicsCollector.withoutConfigs(status).topics.shown[0].retention)
+    assert.isNull(makeTopicsCollector(UNWATCHED).withoutConfigs(status).topics.shown[0].retention)
   })
 
   it("name the snapshots that keep their records, and say how to delete them", () => {

@@ -6,7 +6,7 @@ import { createLogState, type LogState } from "#core/log/state/log-state.ts"
 import { logFacts } from "#reports/status/overview/log-facts.ts"
 import { type Collector } from "#reports/status/collector.ts"
 import { makeCollector } from "#reports/status/sections/groups/collect.ts"
-import { collector as topics } from "#reports/status/sections/topics/collect.ts"
+import { makeCollector as makeTopicsCollector } from "#reports/status/sections/topics/collect.ts"
 import { assembleStatus } from "#reports/status/status-board.ts"
 import { type AgentReport } from "#regions/agent-report.ts"
 import { type AgentResponse, type StatusFacts } from "#reports/status/overview/assemble.ts"
@@ -108,11 +108,9 @@ export const statusOf = (
     },
     ...changes
   }
-  const groups = makeCollector(
-    { cached: () => undefined, load: () => Effect.fail(undefined) },
-    { marks: () => new Map() }
-  )
-  const collectors = [topics, groups, collector ?? []].flat()
+  const unwatched = { marks: () => new Map() }
+  const groups = makeCollector({ cached: () => undefined, load: () => Effect.fail(undefined) }, unwatched)
+  const collectors = [makeTopicsCollector(unwatched), groups, collector ?? []].flat()
   const status = Effect.runSync(
     assembleStatus(facts, { log: { state, databaseMs: () => databaseMs }, mirrorPlans: [] }, collectors)
   )
