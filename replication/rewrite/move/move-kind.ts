@@ -183,7 +183,9 @@ const stepFrom = (partition: PartitionState, misplaced: MisplacedRanges, offset:
   const endOffset = Math.min(span.nextOffset, partition.residentOffset)
   const generation = generationAbove(partition, span.generation)
   const isHighest = generation >= (partition.rewrittenRanges[0]?.generation ?? 0)
-  const pass = isHighest ? passAfterMove(partition) : undefined
+  // If dirty records join the compacted generation, all of it counts as dirty. They would otherwise count as clean.
+  const isClean = partition.rewrittenRanges.some((each) => each.generation === span.generation && isCompacted(each))
+  const pass = isHighest && isClean ? passAfterMove(partition) : undefined
   return {
     partition,
     generation,

@@ -179,9 +179,9 @@ const compact = Effect.fnUntraced(function* (agent: Compaction, log: Partition) 
   }
 })
 
-/** Rewrites the whole partition as a move does, one run in each plan. */
-const move = (log: Partition): void => {
-  for (const { baseOffset, nextOffset, bytes } of log.runs) {
+/** Rewrites the runs as a move does, one in each plan. */
+const move = (log: Partition, runs = log.runs): void => {
+  for (const { baseOffset, nextOffset, bytes } of runs) {
     const misplaced = [{ baseOffset, nextOffset, basePosition: 0, nextPosition: 0, bucketSets: ["old"] }]
     const { generation, parameters } = nextStepOf(log as never, misplaced, undefined)!
     swap(log, { parameters, slices: [[{ baseOffset, nextOffset, generation } as never]] }, [bytes])
@@ -205,6 +205,22 @@ describe("compaction of a partition that is moved", () => {
       log.nowMs += 1
       yield* compact(agent, log)
       assert.deepStrictEqual(log.offsets(), [2, 3])
+    })
+  )
+
+  it.effect("does not take dirty records for clean ones after an erasure has rewritten only them", () =>
+    Effect.gen(function* () {
+      const log = new Partition({ "min.cleanable.dirty.ratio": "0.5" })
+      const agent = agentOf(log)
+      log.write([["a", "1"]])
+      log.nowMs += 1
+      assert.strictEqual(yield* compact(agent, log), 1)
+      for (const value of "2345") log.write([["a", value]])
+      // The third rewrite reaches the generation of the compacted records.
+      for (let rewrites = 0; rewrites < 3; rewrites++) move(log, log.within(1, Infinity))
+      log.nowMs += HOUR_MS
+      yield* compact(agent, log)
+      assert.deepStrictEqual(log.offsets(), [4])
     })
   )
 
