@@ -10,6 +10,7 @@ import { effectiveTopicConfig } from "#core/config/topic-config.ts"
 import {
   comparePartitions,
   outputIdOf,
+  piecesOf,
   REWRITE_KINDS,
   type RewritePlan,
   type RewriteStep,
@@ -155,18 +156,18 @@ const submitPlan = Effect.fnUntraced(function* (planning: Planning, draft: Rewri
   const { parameters } = draft
   const outputOf = (pieces: ReadonlyArray<RewritePiece>) => ({ segmentId: outputIdOf(entropy.uuid()), pieces })
   // A copy of a deleted record would start its erasure again. The cleaner of a compaction removes such records itself.
-  const withoutDeleted = (piece: RewritePiece): RewritePiece => {
+  const omitsDeleted = kind !== "compact" && hasFeature(log.state, ERASURE_FORMAT)
+  const withoutDeleted = (piece: RewritePiece): ReadonlyArray<RewritePiece> => {
     const { logStartOffset = 0 } = log.state.storedTopicById(piece.topicId)?.partitions[piece.partition] ?? {}
-    const isCut = piece.baseOffset < logStartOffset && logStartOffset < piece.nextOffset
-    return isCut && kind !== "compact" && hasFeature(log.state, ERASURE_FORMAT)
-      ? { ...piece, baseOffset: logStartOffset }
-      : piece
+    if (!omitsDeleted || logStartOffset <= piece.baseOffset) return [piece]
+    return logStartOffset < piece.nextOffset ? [{ ...piece, baseOffset: logStartOffset }] : []
   }
   const work =
     "joined" in draft
       ? { outputs: [], joined: draft.joined }
-      : { outputs: draft.slices.flatMap((pieces) => layOut(log.state, pieces.map(withoutDeleted)).map(outputOf)) }
+      : { outputs: draft.slices.flatMap((pieces) => layOut(log.state, pieces.flatMap(withoutDeleted)).map(outputOf)) }
   const plan: RewritePlan = { kind, createdAtMs: log.nowMs(), bucketSet, parameters, ...work }
+  if (piecesOf(plan).length === 0) return false
   const planId = balancedPlanId(planning, plan, () => entropy.uuid())
   planning.own.set(planId, plan)
   const { result } = yield* log.submit({ kind: "rewrite", step: { name: "planned", planId, plan } })

@@ -42,7 +42,7 @@ export const GARBAGE_COLLECTION_MUTATIONS: ReadonlyArray<Mutation> = [
   {
     name: "deleted-records-copied",
     doc: "a rewrite copies the deleted records of the run that contains the log start offset",
-    edits: [{ file: `${REWRITE}/rewrite-planning.ts`, find: "isCut && kind", replace: "false && kind" }],
+    edits: [{ file: `${REWRITE}/rewrite-planning.ts`, find: "!omitsDeleted ||", replace: "true ||" }],
     scenario: "erasure",
     caughtBy: ["erased"]
   },

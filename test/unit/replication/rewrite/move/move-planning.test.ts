@@ -6,7 +6,7 @@ import { assert, describe, it } from "@effect/vitest"
 import { Effect } from "effect"
 import { TestClock } from "effect/testing"
 import { encodeCheckpoint, restoreLogState } from "#core/log/checkpoint/checkpoint.ts"
-import { topicIdsOf } from "#core/log/features/rewrites/format.ts"
+import { piecesOf, topicIdsOf } from "#core/log/features/rewrites/format.ts"
 import { createLogState, type TopicState } from "#core/log/state/log-state.ts"
 import { KiB, MiB } from "#core/model/byte-units.ts"
 import { bucketSetOfTopic } from "#core/model/topic-placement.ts"
@@ -196,6 +196,32 @@ describe("a move", () => {
       assert.deepEqual([progressOf(cluster), topicsStoredIn(cluster.state, "quorum")], [[["paused", 1, 1]], [topic]])
       cluster.submit({ kind: "purge-topic", topicId, deletedAtMs: cluster.state.keptTopics.get(topicId)!.deletedAtMs })
       assert.isEmpty(progressOf(cluster))
+    })
+  )
+
+  it.effect.each([
+    [3, [[3, 4]]],
+    [4, []]
+  ] as const)("omits the offsets below %d if they are deleted while its plan is drafted", ([offset, planned]) =>
+    Effect.gen(function* () {
+      yield* withLimits({ pieceBytes: 2 * KiB })
+      const { cluster, topic } = yield* start({ topics: [1] })
+      yield* cluster.write(4, KiB)
+      cluster.place(topic, "local:west")
+      const starts = [{ topicId: topic.topicId, partition: 0, offset, position: offset * KiB }]
+      for (const { tools } of cluster.agents.map(({ context }) => context)) {
+        const load = tools.loadStoredRuns
+        tools.loadStoredRuns = (wanted) =>
+          Effect.tap(load(wanted), (loaded) =>
+            Effect.sync(() => loaded.length > 0 && cluster.submit({ kind: "delete-records", starts }))
+          )
+      }
+      yield* cluster.mergeAll()
+      const pieces = cluster.planned.flatMap(({ plan }) => piecesOf(plan))
+      assert.deepEqual(
+        pieces.map(({ baseOffset, nextOffset }) => [baseOffset, nextOffset]),
+        planned
+      )
     })
   )
 
