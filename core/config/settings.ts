@@ -259,7 +259,8 @@ const UPKEEP_SETTINGS = {
     max: 365 * DAY_MS,
     doc:
       "How often a full scrub compares the objects in every bucket with the segments that should exist. With 0, " +
-      "only new segments are checked. A short storage.erasure.deadline.ms shortens the interval."
+      "only new segments are checked. The interval is at most two thirds of the difference between " +
+      "storage.erasure.deadline.ms and storage.free.delay.ms, which is 8.6 days by default."
   }),
   scrubVerifyIntervalMs: integer({
     name: "scrub.verify.interval.ms",
