@@ -31,7 +31,7 @@ import { isoTime } from "#core/model/text/formatting.ts"
 import { type BucketSets, type Topology } from "#regions/topology/topology.ts"
 import { LIST_PRICES, priceKindOf } from "#reports/cost/prices.ts"
 import { QuorumStatus } from "#replication/quorum/quorum.ts"
-import { erasureProgressOf, readErasedThroughMs } from "#replication/rewrite/erasure/progress.ts"
+import { erasureProgressOf, readErasureTimes } from "#replication/rewrite/erasure/progress.ts"
 import { regionsWithoutAgentsOf, topicsOverAllowance } from "#replication/rewrite/merge/transfer-allowance.ts"
 import { type MoveProgress, movesOf, topicsStoredIn, sharedBytesOf } from "#replication/rewrite/move/move-progress.ts"
 import { type TopicStorage, buildStorageReport } from "#replication/garbage-collection/storage-report.ts"
@@ -89,7 +89,7 @@ const readStatus = Effect.fnUntraced(function* (cluster: Cluster) {
     settings: topology.settings,
     evacuatedBuckets: [...new Set(bucketSets.flatMap(({ evacuated }) => evacuated ?? []))],
     unavailableBuckets: cluster.quorum.buckets().flatMap(({ name, writes }) => (writes === "healthy" ? [] : name)),
-    erasedThroughMs: yield* readErasedThroughMs(store),
+    ...(yield* readErasureTimes(store)),
     nowMs: log.databaseMs()
   })
   return {

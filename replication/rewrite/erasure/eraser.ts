@@ -34,7 +34,7 @@ import { joinRanges, type TimeRange } from "#replication/garbage-collection/time
 import { type RewriteContext, runAll } from "../rewrite-context.ts"
 import { leadersOf } from "../work-division.ts"
 import { checkRange } from "./check.ts"
-import { ERASED_THROUGH, readErasedThroughMs } from "./progress.ts"
+import { ERASED_THROUGH, ERASURE_BEGUN } from "./progress.ts"
 import { ERASURE_FORMAT, type ErasureSchedule, erasureScheduleOf, type ErasureSettings } from "./schedule.ts"
 
 /** What an agent keeps between rounds. A restart may lose all of it. */
@@ -79,9 +79,9 @@ export const startEraser = Effect.fnUntraced(function* (context: RewriteContext,
 
 export const eraseOnce = Effect.fnUntraced(function* (eraser: Eraser) {
   const { log, store } = eraser
-  eraser.erasedThroughMs = yield* readErasedThroughMs(store)
   // The stored time never decreases, so no single clock may advance it.
   const beganAtMs = Math.floor(Math.min(log.databaseMs(), yield* Clock.currentTimeMillis))
+  eraser.erasedThroughMs = (yield* store.progress(ERASED_THROUGH)) || (yield* startDeadline(eraser, beganAtMs))
   yield* log.ownBarrier
   const groups = yield* readGroups({ store, shard: 0, log })
   yield* log.ownBarrier
@@ -92,12 +92,18 @@ export const eraseOnce = Effect.fnUntraced(function* (eraser: Eraser) {
   yield* runAll([checks, noteErased(eraser, groups, beganAtMs)], 1)
 })
 
+/** The deadline of all earlier deletions starts with the first round, even if that round cannot check anything. */
+const startDeadline = Effect.fnUntraced(function* ({ store }: Eraser, value: number) {
+  for (const name of [ERASURE_BEGUN, ERASED_THROUGH]) yield* store.noteProgress({ name, value })
+  return value
+})
+
 /** Returns the tasks. A new or rebuilt database first gets tasks for all of its segments. */
 const readQueue = Effect.fnUntraced(function* (eraser: Eraser) {
   const { log, queue } = eraser
   const tasks = yield* readTasks(queue)
   if (tasks.some(({ kind }) => kind === "audited")) return tasks
-  const atMs = eraser.erasedThroughMs || Math.ceil(log.databaseMs())
+  const atMs = eraser.erasedThroughMs
   const all = tasksFor(log.state, yield* findListedSince({ ...eraser, ...queue }, 0), { kind: "changed", atMs })
   yield* replaceTasks(queue, [], all)
   yield* replaceTasks(queue, [], [{ kind: "audited", atMs, unitMs: 0, fromMs: 0, beforeMs: 0, seq: log.state.seq }])

@@ -1,5 +1,5 @@
 /** Reports how far erasure has come, and what can delay it. `meridian status` and `meridian storage status` share it. */
-import { type Effect } from "effect"
+import { Effect } from "effect"
 import { type Settings } from "#core/config/settings.ts"
 import { type LogState } from "#core/log/state/log-state.ts"
 import { bytesText, firstItemsText, isoSeconds, isoTime } from "#core/model/text/formatting.ts"
@@ -7,20 +7,28 @@ import { type MetadataError, type MetadataStore } from "#core/ports/metadata-sto
 import { rewriteLimits } from "../limits.ts"
 import { movesOf, sharedBytesOf } from "../move/move-progress.ts"
 
-/** This row of `progress` has a time. The records that were deleted before it are in no segment that the log lists. */
+/** The names of the rows of `progress` that have the `ErasureTimes`. */
+export const ERASURE_BEGUN = "erasure/begun"
 export const ERASED_THROUGH = "erasure/through"
 
-/** Returns 0 before the eraser's first round. */
-export const readErasedThroughMs = (store: MetadataStore["Service"]): Effect.Effect<number, MetadataError> =>
-  store.progress(ERASED_THROUGH)
+/** Both times are 0 before the eraser's first round with this database. */
+export interface ErasureTimes {
+  /** The time of that round. All earlier deletions count from it. */
+  readonly begunAtMs: number
+  /** The deletions that count from before this time are in no segment that the log lists. It starts at `begunAtMs`. */
+  readonly erasedThroughMs: number
+}
 
-export interface ErasureFacts {
+/** Reads the times in the reverse order of their writes. */
+export const readErasureTimes = (store: MetadataStore["Service"]): Effect.Effect<ErasureTimes, MetadataError> =>
+  Effect.all({ erasedThroughMs: store.progress(ERASED_THROUGH), begunAtMs: store.progress(ERASURE_BEGUN) })
+
+export interface ErasureFacts extends ErasureTimes {
   readonly state: LogState
   readonly settings: Settings
   /** The names of the buckets that do not accept writes. */
   readonly unavailableBuckets: ReadonlyArray<string>
   readonly evacuatedBuckets: ReadonlyArray<string>
-  readonly erasedThroughMs: number
   /** The database's time. */
   readonly nowMs: number
 }
@@ -33,13 +41,12 @@ export interface ErasureProgress {
 }
 
 export const erasureProgressOf = (facts: ErasureFacts): ErasureProgress => {
-  const { settings, erasedThroughMs, nowMs } = facts
-  const isKnown = erasedThroughMs > 0
-  const isOverdue = isKnown && nowMs - erasedThroughMs > settings.erasureDeadlineMs
+  const { settings, begunAtMs, erasedThroughMs, nowMs } = facts
+  const isOverdue = erasedThroughMs > 0 && nowMs - erasedThroughMs > settings.erasureDeadlineMs
   const delays = delaysOf(facts)
   return {
     deadlineMs: settings.erasureDeadlineMs,
-    erasedThrough: isKnown ? isoTime(erasedThroughMs) : null,
+    erasedThrough: erasedThroughMs > begunAtMs ? isoTime(erasedThroughMs) : null,
     isOverdue,
     delays: isOverdue ? [...delays, slowStepText(facts.state)] : delays
   }

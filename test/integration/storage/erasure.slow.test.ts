@@ -209,13 +209,48 @@ it.live("a shorter deadline is met, also if a rebuild has dropped the eraser's t
   })
 )
 
+it.live("the deletions from before the eraser's first round are not reported as erased while they are stored", () =>
+  Effect.gen(function* () {
+    const { cluster, commitSegment, deleteRecords, skip, pass, storedOf, storageStatus } = yield* start({
+      audit: UNLIMITED,
+      other: {}
+    })
+    const observed = Effect.map(
+      Effect.all([storedOf(["<deleted>"]), storageStatus]),
+      ([stored, { erasure }]) => `${stored.length} stored, ${erasure.erasedThrough === null ? "unknown" : "erased"}`
+    )
+    yield* commitSegment([
+      ["audit", batchOf(["stays"])],
+      ["other", batchOf(["<deleted>"])]
+    ])
+    yield* flushAll(cluster)
+    yield* deleteRecords("other", 1)
+    skip(100 * DAY_MS)
+    yield* pass(2 * DAY_MS, DAY_MS)
+    assert.equal(yield* observed, "1 stored, unknown")
+    yield* pass(12 * DAY_MS, DAY_MS)
+    assert.equal(yield* observed, "0 stored, erased")
+  })
+)
+
+it.live("the deadline is missed if the eraser can never start its work", () =>
+  Effect.gen(function* () {
+    const { erase, skip, storageStatus } = yield* start({})
+    // Garbage collection has not run, so there are no summaries.
+    yield* erase
+    skip(15 * DAY_MS)
+    yield* erase
+    assert.include(storageText(yield* storageStatus), "the erasure deadline of 14 days has been missed")
+  })
+)
+
 it.live("an erasure that an unavailable bucket delays is reported as overdue, until it is done", () =>
   Effect.gen(function* () {
     const { cluster, client, commitSegment, deleteRecords, pass, regionsWith, storageStatus } = yield* start({
       other: {}
     })
     const erasure = Effect.map(storageStatus, (status) => status.erasure)
-    assert.include(storageText(yield* storageStatus), "the erasure deadline of 14 days has not been checked yet")
+    assert.include(storageText(yield* storageStatus), "the erasure deadline of 14 days has not been confirmed yet")
     yield* commitSegment([["other", batchOf(["<deleted>"])]])
     yield* flushAll(cluster)
     yield* deleteRecords("other", 1)

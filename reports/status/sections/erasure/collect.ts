@@ -3,14 +3,14 @@ import { Effect } from "effect"
 import { isoTime } from "#core/model/text/formatting.ts"
 import { MetadataStore } from "#core/ports/metadata-store.ts"
 import { startBackgroundTask } from "#core/runtime/background-task.ts"
-import { erasureProgressOf, readErasedThroughMs } from "#replication/rewrite/erasure/progress.ts"
+import { erasureProgressOf, type ErasureTimes, readErasureTimes } from "#replication/rewrite/erasure/progress.ts"
 import { type Collector, defineSection } from "../../collector.ts"
 import { statusLimits } from "../../limits.ts"
 import { remedy } from "../../overview/remedies.ts"
 import { isEvacuated, problem, sentence } from "../../overview/words.ts"
 import { type ErasureFields, section as view } from "./view.ts"
 
-export const makeCollector = (erasedThroughMs: () => number): Collector<ErasureFields> => {
+export const makeCollector = (times: () => ErasureTimes): Collector<ErasureFields> => {
   let [startedAtMs, runningMs] = [Infinity, 0]
   return {
     sample: (nowMs) => {
@@ -23,14 +23,14 @@ export const makeCollector = (erasedThroughMs: () => number): Collector<ErasureF
         state: log.state,
         unavailableBuckets: overview.buckets.flatMap(({ name, isInAckPath }) => (isInAckPath ? [] : name)),
         evacuatedBuckets: overview.buckets.filter(isEvacuated).map(({ name }) => name),
-        erasedThroughMs: erasedThroughMs(),
+        ...times(),
         nowMs: log.databaseMs()
       })
       const { freeEnabled } = topology.settings
       if (!erasure.isOverdue || !freeEnabled || runningMs < statusLimits.statusErasureCatchUpMs) return { erasure }
       const cause = {
         why: erasure.delays.map(sentence).join(" "),
-        since: isoTime(erasedThroughMs() + erasure.deadlineMs)
+        since: isoTime(times().erasedThroughMs + erasure.deadlineMs)
       }
       return { erasure, problems: [problem("erasure", "", "deleted records are not erased in time", FIX, cause)] }
     }
@@ -43,9 +43,9 @@ export const section = defineSection(
   view,
   Effect.gen(function* () {
     const store = yield* MetadataStore
-    let erasedThroughMs = 0
-    const read = Effect.map(readErasedThroughMs(store), (timeMs) => void (erasedThroughMs = timeMs))
+    let times: ErasureTimes = { begunAtMs: 0, erasedThroughMs: 0 }
+    const read = Effect.map(readErasureTimes(store), (stored) => void (times = stored))
     yield* startBackgroundTask({ work: Effect.ignore(read), pauseMs: statusLimits.statusErasurePollMs })
-    return makeCollector(() => erasedThroughMs)
+    return makeCollector(() => times)
   })
 )

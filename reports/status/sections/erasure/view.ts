@@ -9,7 +9,7 @@ export interface ErasureFields {
 export interface ErasureStatus {
   /** The setting `storage.erasure.deadline.ms`. */
   readonly deadlineMs: number
-  /** The records that were deleted before this time are erased. It is null until the agents have checked that. */
+  /** The records that were deleted before this time are erased. It is null until the agents have confirmed such a time. */
   readonly erasedThrough: string | null
   readonly isOverdue: boolean
   /** What delays erasures now, as one clause for each cause. */
@@ -26,7 +26,7 @@ export const erasureLines = ({
   const erased = `records that were deleted before ${erasedThrough?.replace(/\.\d+/, "")} are erased`
   const summary =
     erasedThrough === null
-      ? `${deadline} has not been checked yet`
+      ? `${deadline} ${isOverdue ? "has been missed" : "has not been confirmed yet"}`
       : `${erased}, which ${isOverdue ? "misses" : "meets"} ${deadline}`
   return [summary, ...delays]
 }

@@ -10,7 +10,10 @@ const DAY_MS = 86_400_000
 const NOW_MS = 100 * DAY_MS
 
 const statusAfter = (days, { runningMs = statusLimits.statusErasureCatchUpMs, answers = {}, settings = {} } = {}) => {
-  const collector = makeCollector(() => (days === undefined ? 0 : NOW_MS - days * DAY_MS))
+  const collector = makeCollector(() => ({
+    begunAtMs: 0,
+    erasedThroughMs: days === undefined ? 0 : NOW_MS - days * DAY_MS
+  }))
   for (const nowMs of [5, 5 + runningMs]) collector.sample(nowMs)
   const status = statusOf(answers, {
     collector,
@@ -22,7 +25,7 @@ const statusAfter = (days, { runningMs = statusLimits.statusErasureCatchUpMs, an
 
 it("says whether the deadline is met, missed or unchecked", () => {
   assert.deepEqual(statusAfter(undefined), {
-    lines: ["the erasure deadline of 14 days has not been checked yet"],
+    lines: ["the erasure deadline of 14 days has not been confirmed yet"],
     problem: undefined
   })
   assert.match(statusAfter(13).lines[0], /are erased, which meets/)
