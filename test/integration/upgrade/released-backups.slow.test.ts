@@ -10,6 +10,7 @@ import { connect } from "#core/peer/peer-connection.ts"
 import { SegmentBuilder } from "#core/segment/segment-builder.ts"
 import { segmentKey } from "#core/segment/segment-key.ts"
 import { readState, startAgent } from "../../goldens/format-4/agent.ts"
+import { presentMeridian } from "../../peers/released-meridian.ts"
 import { metadata } from "../../system/database/metadata-command.ts"
 import { bundle } from "../../system/harness.ts"
 import { idOf } from "../../unit/log/log-builders.ts"
@@ -46,7 +47,9 @@ it.each([
   const { text } = await metadata(["recover", "--config", join(dir, "topology.yaml"), "--accept", "--accept-gaps"])
   assert.match(text, /^incomplete after [^]*^agents can start now/m)
 
-  const agent = await startAgent(bundle, dir, { env: { MERIDIAN_SETTING_ALLOW_ANONYMOUS_HTTP: "true" } })
+  // Compaction would remove superseded records during the comparison.
+  const program = await presentMeridian({ rewriteCheckMs: 600_000 }, onTestFinished)
+  const agent = await startAgent(program, dir, { env: { MERIDIAN_SETTING_ALLOW_ANONYMOUS_HTTP: "true" } })
   onTestFinished(agent.stop)
   assert.include(await greetInPlaintext(agent.peerPort), { reason: "Closed" })
   // Only the later releases have recorded ACLs and users.

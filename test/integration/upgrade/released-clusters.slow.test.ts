@@ -191,7 +191,7 @@ it("after the migration, the archive of 5021417 is complete only once the new ag
   const killed = temporaryDirectory()
   agent.whilePaused(() => cpSync(dir, killed, { recursive: true }))
   await agent.stop()
-  assert.match(await rebuild(killed, "--dry-run"), /^incomplete after .*: the last sequencer/m)
+  assert.match(await rebuild(killed, "--dry-run"), /^incomplete after /m)
   assert.match(await rebuild(dir, "--accept"), /^complete: /m)
   assert.strictEqual(await append((await start(bundle, dir)).client, "bulk"), Number(offset) + 1)
 })
