@@ -63,7 +63,7 @@ const remove = command("remove", {
   changes: "reversibly",
   examples: ["meridian acls remove --allow-principal User:shipping --dry-run"],
   flags: {
-    confirm: toggle("confirm", "Remove all matches, although no principal, operation or resource is given"),
+    confirm: toggle("confirm", "Remove all matches, although the principal, operation or resource is omitted"),
     dryRun: dryRun("the ACLs"),
     ...selection
   },

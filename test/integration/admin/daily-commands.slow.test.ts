@@ -173,11 +173,15 @@ it("a time window has exactly its records, although the timestamps are not in or
     ["--since 45m", "5 40 35 10 30"],
     ["--until 45m", "60 90 50"],
     ["--until 45m --last 2", "90 50"],
+    ["--since 45m --last 3", "35 10 30"],
+    ["--since 45m --until 20m --last 9", "40 35 30"],
+    ["--offset 5 --until 20m --last 3", "50 30"],
     [`--since ${now - 40 * 60_000} --until ${now - 30 * 60_000}`, "40 35"]
   ]) {
     assert.strictEqual((await text(`topic consume clocks ${flags}`)).trim().replaceAll("\n", " "), expected, flags)
   }
   assert.include(await notes("topic consume clocks --since 20m --until 45m"), "must not be later")
+  assert.include(await notes("topic consume clocks --since 20m --offset 1"), "only one of --offset and --since")
 })
 
 it("lines with keys end before a tombstone, and values alone get a note", async () => {

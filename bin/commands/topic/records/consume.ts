@@ -44,8 +44,7 @@ const findRanges = Effect.fnUntraced(function* (
   reader: RangeReader
 ) {
   const { offset, last, sinceMs, untilMs, follow } = flags
-  if ([offset, last, sinceMs].filter((each) => each !== undefined).length > 1)
-    return yield* invalid("give only one of --offset, --last and --since")
+  if (offset !== undefined && sinceMs !== undefined) return yield* invalid("give only one of --offset and --since")
   if (follow && untilMs !== undefined) return yield* invalid("give only one of --follow and --until")
   if ((sinceMs ?? -Infinity) > (untilMs ?? Infinity)) return yield* invalid("--since must not be later than --until")
   if (offset !== undefined && places.length > 1) return yield* invalid("--offset needs one --partition")
