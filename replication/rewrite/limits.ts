@@ -153,7 +153,12 @@ export const rewriteLimits = {
   erasureSegmentsAtOnce: 5_000,
   sharedRangesPerCommand: 4_096,
   /** The most buckets, snapshots or topics that one cause of a delayed erasure names. */
-  erasureNamesMax: 5
+  erasureNamesMax: 5,
+  /**
+   * The time that is allowed, besides three rounds, for garbage collection to notice a deletion in a new segment. It sees
+   * the segment only when its runs have moved to index pages, which takes up to 15 minutes if the sequencer changes.
+   */
+  erasureNoticeMs: 1_800_000
 } as const
 
 export const concurrencyOf = (memoryBytes: number): Readonly<Record<"readsInFlight" | "putsInFlight", number>> => {

@@ -44,9 +44,11 @@ export const erasureProgressOf = (facts: ErasureFacts): ErasureProgress => {
   const { settings, begunAtMs, erasedThroughMs, nowMs } = facts
   const isOverdue = erasedThroughMs > 0 && nowMs - erasedThroughMs > settings.erasureDeadlineMs
   const delays = delaysOf(facts)
+  // The eraser dates a deletion when it is noticed, but a reader compares the time with that of the deletion itself.
+  const deletedBeforeMs = erasedThroughMs - rewriteLimits.erasureNoticeMs - 3 * settings.freeIntervalMs
   return {
     deadlineMs: settings.erasureDeadlineMs,
-    erasedThrough: erasedThroughMs > begunAtMs ? isoTime(erasedThroughMs) : null,
+    erasedThrough: deletedBeforeMs > begunAtMs ? isoTime(deletedBeforeMs) : null,
     isOverdue,
     delays: isOverdue ? [...delays, slowStepText(facts.state)] : delays
   }

@@ -47,3 +47,11 @@ it("lets a restarted cluster catch up, and accepts that garbage collection is tu
   assert.include(lines, "nothing is erased while storage.free.enable is false")
   assert.isUndefined(problem)
 })
+
+it("does not call a deletion erased that garbage collection may not have noticed yet", () => {
+  const settings = { erasureDeadlineMs: DAY_MS / 4, freeDelayMs: 5_000 }
+  // The eraser had no work at midnight, but the records that were deleted just before then may be in new segments.
+  assert.deepEqual(statusAfter(0, { settings }).lines, [
+    "records that were deleted before 1970-04-10T23:15:00Z are erased, which meets the erasure deadline of 6 h"
+  ])
+})
