@@ -14,6 +14,8 @@ import { Clock, Effect } from "effect"
 import { type Settings } from "#core/config/settings.ts"
 import { hasFeature } from "#core/log/format/format-level.ts"
 import { type LogState } from "#core/log/state/log-state.ts"
+import { logLimits } from "#core/log/limits.ts"
+import { limits } from "#core/model/limits.ts"
 import { isOwner } from "#core/model/rendezvous.ts"
 import { startBackgroundTask } from "#core/runtime/background-task.ts"
 import { Metrics } from "#core/telemetry/metrics.ts"
@@ -31,7 +33,7 @@ import {
   tasksFor
 } from "#replication/garbage-collection/tasks.ts"
 import { joinRanges, type TimeRange } from "#replication/garbage-collection/time-range.ts"
-import { type RewriteContext, runAll } from "../rewrite-context.ts"
+import { type RewriteContext, runAll, type Step } from "../rewrite-context.ts"
 import { leadersOf } from "../work-division.ts"
 import { checkRange } from "./check.ts"
 import { ERASED_THROUGH, ERASURE_BEGUN } from "./progress.ts"
@@ -83,6 +85,7 @@ export const eraseOnce = Effect.fnUntraced(function* (eraser: Eraser) {
   const beganAtMs = Math.floor(Math.min(log.databaseMs(), yield* Clock.currentTimeMillis))
   eraser.erasedThroughMs = (yield* store.progress(ERASED_THROUGH)) || (yield* startDeadline(eraser, beganAtMs))
   yield* log.ownBarrier
+  yield* passLogTime(eraser, beganAtMs)
   const groups = yield* readGroups({ store, shard: 0, log })
   yield* log.ownBarrier
   const summaries = groups.map(({ summary }) => summary)
@@ -97,6 +100,15 @@ const startDeadline = Effect.fnUntraced(function* ({ store }: Eraser, value: num
   for (const name of [ERASURE_BEGUN, ERASED_THROUGH]) yield* store.noteProgress({ name, value })
   return value
 })
+
+/**
+ * A segment becomes an orphan only when the log's time has passed its horizon, and that time advances only with entries.
+ * An idle cluster therefore gets an entry that lists nothing.
+ */
+const passLogTime = ({ log, schedule }: Eraser, nowMs: number): Step =>
+  nowMs - log.state.timeMs < Math.max(schedule.orphanWaitMs, limits.orphanHorizonMs, logLimits.timeNotedMs)
+    ? Effect.void
+    : Effect.asVoid(log.submit({ kind: "list-shared-ranges", ranges: [] }))
 
 /** Returns the tasks. A new or rebuilt database first gets tasks for all of its segments. */
 const readQueue = Effect.fnUntraced(function* (eraser: Eraser) {

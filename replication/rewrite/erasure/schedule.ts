@@ -19,7 +19,7 @@ export interface ErasureSchedule {
   readonly settleMs: number
   /** Returns when the live records must start to leave a segment that has had dead bytes since the given time. */
   readonly dueAtMsOf: (sinceMs: number) => number
-  /** The orphans of earlier timelines are deleted when the current timeline has this age. */
+  /** The orphans of earlier timelines, and the last ones of an idle cluster, are deleted after this time. */
   readonly orphanWaitMs: number
   /** The longest time between two full scrubs, which find those orphans. */
   readonly scrubIntervalMs: number

@@ -125,6 +125,18 @@ it.live("a rejected retry of a deleted record is erased from the live run that c
   })
 )
 
+it.live("the log's time advances in an idle cluster, so that the scrub can delete its last orphans", () =>
+  Effect.gen(function* () {
+    const { log, pass } = yield* start({})
+    const entries = []
+    log.onApplied(({ effects }) => entries.push(...effects.filter(({ kind }) => kind === "shared-ranges-listed")))
+    yield* pass(3 * DAY_MS, DAY_MS)
+    assert.isEmpty(entries)
+    yield* pass(DAY_MS, DAY_MS)
+    assert.isNotEmpty(entries)
+  })
+)
+
 it.live("a deleted topic with a long grace period delays no erasure, and can still be restored", () =>
   Effect.gen(function* () {
     const kept = { ...UNLIMITED, "meridian.delete.grace.ms": String(30 * DAY_MS) }

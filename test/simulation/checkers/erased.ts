@@ -51,7 +51,7 @@ export class Erased {
       this.#delete(topics.get(effect.topicId)!.partitions[effect.partition]!, 0, effect.logStartOffset)
     } else if (effect.kind === "topic-purged") {
       for (const each of topics.get(effect.topicId)!.partitions) this.#delete(each, 0, each.records.length)
-    } else if (effect.kind === "shared-ranges-listed") {
+    } else if (effect.kind === "shared-ranges-listed" && effect.ranges.length > 0) {
       this.#isRewriting = true
       this.counters["erasure: listed ranges"] += effect.ranges.length
     } else if (effect.kind === "rewrite-stepped") {
