@@ -24,7 +24,7 @@ import {
 import { cleanBytesOf } from "#replication/rewrite/compaction/progress.ts"
 import { ALL_BROKERS } from "#core/log/format/resource.ts"
 import { Tally } from "#core/model/collections/tally.ts"
-import { forEachRemnantRow, type Remnant } from "../rewrite/erasure/remnants.ts"
+import { forEachRemnantRow, liveBytesOf, type Remnant } from "../rewrite/erasure/remnants.ts"
 import { unrewrittenBytesOf } from "../rewrite/merge/merge-backlog.ts"
 import { forEachList, foundAtMsOf, garbageSetOf } from "./garbage-lists.ts"
 import { gcLimits } from "./limits.ts"
@@ -230,8 +230,8 @@ class Uncounted {
     this.#inRemnants.add(segmentId + topicId, bytes)
   }
 
-  /** Returns how many of the run's bytes are still stored, and are not counted yet. */
-  take({ segment: { segmentId }, byteLength }: RunRef, topicId: Uuid): number {
+  /** Returns how many of these deleted bytes are still stored, and are not counted yet. */
+  take(segmentId: Uuid, topicId: Uuid, byteLength: number): number {
     if (!this.stored.mayBeLive(segmentId)) return 0
     const counted = Math.min(byteLength, this.#inRemnants.of(segmentId + topicId))
     this.#inRemnants.add(segmentId + topicId, -counted)
@@ -311,10 +311,10 @@ const deletedRangesOf = (partition: PartitionState): ReadonlyArray<DeletedRange>
 
 /** A damaged page counts as empty. The readers that need it report it. */
 const countInPage = (row: IndexPage, { fromOffset, toOffset, owner }: DeletedRange, uncounted: Uncounted): number => {
-  const deleted = runsOfPage(row).filter(
-    ({ baseOffset, nextOffset }) => baseOffset >= fromOffset && nextOffset <= toOffset
+  const deleted = runsOfPage(row).filter(({ baseOffset }) => baseOffset >= fromOffset && baseOffset < toOffset)
+  return sumOf(deleted, (run) =>
+    uncounted.take(run.segment.segmentId, owner, run.byteLength - liveBytesOf(run, toOffset))
   )
-  return sumOf(deleted, (run) => uncounted.take(run, owner))
 }
 
 /**

@@ -28,7 +28,7 @@ import { hullOf, rangeOfPeriod, type TimeRange } from "#replication/garbage-coll
 import { rewriteLimits } from "../limits.ts"
 import { readFooters } from "../read-footers.ts"
 import { type RewriteContext } from "../rewrite-context.ts"
-import { forEachRemnantRow, type Remnant, replaceRemnants } from "./remnants.ts"
+import { forEachRemnantRow, liveBytesOf, type Remnant, replaceRemnants } from "./remnants.ts"
 import { type ErasureSchedule } from "./schedule.ts"
 import { SharedRanges } from "./shared-ranges.ts"
 
@@ -101,25 +101,13 @@ const findPartlyDead = Effect.fnUntraced(function* (marker: Marker, segments: Re
   yield* marker.forEachRun(segments, (run, partition) => {
     const { segmentId, blockOffsets } = run.segment
     const before = deadBytes.get(segmentId) ?? blockOffsets.at(-1)! - SEGMENT_HEADER_BYTES
-    deadBytes.set(segmentId, before - liveBytesOf(run, partition))
+    deadBytes.set(segmentId, before - liveBytesOf(run, partition.logStartOffset))
   })
   return [...segments.values()].flatMap((segment): ReadonlyArray<PartlyDead> => {
     const bytes = deadBytes.get(segment.segmentId) ?? 0
     return bytes > 0 ? [{ ...segment, deadBytes: bytes }] : []
   })
 })
-
-/**
- * A run has dead bytes of its own if the log start offset is inside it, or if the log has rejected some of its batches,
- * which may be copies of a deleted record. The index does not have their size, so the result is then an estimate, and
- * is less than the run's size.
- */
-const liveBytesOf = (run: RunRef, { logStartOffset }: PartitionState): number => {
-  const { baseOffset, nextOffset, excluded, byteLength } = run
-  const liveOffsets = Math.max(0, nextOffset - Math.max(baseOffset, logStartOffset))
-  const share = liveOffsets / (nextOffset - baseOffset + excluded.length)
-  return share === 1 ? byteLength : Math.min(Math.ceil(byteLength * share), byteLength - 1)
-}
 
 /** Updates the remnants of the segments, and lists the runs that must leave them now. */
 const examine = Effect.fnUntraced(function* (
@@ -139,7 +127,7 @@ const examine = Effect.fnUntraced(function* (
         deadByTopic.getOrInsertComputed(segmentId, () => new Tally()).add(topicId, byteLength)
   }
   yield* marker.forEachRun(byId(changed), (run, partition) =>
-    deadByTopic.get(run.segment.segmentId)?.add(partition.topic.topicId, -liveBytesOf(run, partition))
+    deadByTopic.get(run.segment.segmentId)?.add(partition.topic.topicId, -liveBytesOf(run, partition.logStartOffset))
   )
   for (const { segmentId, createdAtMs, deadBytes } of changed) {
     const sinceMs = remnants.get(segmentId)?.sinceMs ?? check.sinceMs

@@ -176,8 +176,7 @@ const noteErased = Effect.fnUntraced(function* (eraser: Eraser, groups: Readonly
     yield* Effect.yieldNow
   }
   value = earliestOf(yield* readTasks({ store, shard: 0 }), value)
-  // A task is dated when an agent notices the deletion, which takes minutes.
-  value = Math.floor(earliestOf(yield* readTasks(queue), value) - eraser.schedule.settleMs)
+  value = earliestOf(yield* readTasks(queue), value)
   yield* store.noteProgress({ name: ERASED_THROUGH, value })
   eraser.erasedThroughMs = Math.max(eraser.erasedThroughMs, value)
 })

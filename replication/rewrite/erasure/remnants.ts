@@ -13,6 +13,7 @@
 import { Effect } from "effect"
 import { CRC_BYTES, EntryWriter, openSealed, unlessDamaged } from "#core/log/format/entry-bytes.ts"
 import { list, number, pair, record, uuid, type ValueOf } from "#core/log/format/field.ts"
+import { type RunRef } from "#core/log/format/run-ref.ts"
 import { periodOf } from "#core/log/format/segment-list.ts"
 import { logLimits } from "#core/log/limits.ts"
 import { groupsWithin } from "#core/model/collections/sized-groups.ts"
@@ -40,6 +41,18 @@ export type Remnant = ValueOf<typeof remnantField>
 const remnantsField = list("remnants", 20, remnantField)
 
 const remnantSetOf = (bucketSet: string): string => `remnants/${bucketSet}`
+
+/**
+ * A run has dead bytes of its own if the log start offset is inside it, or if the log has rejected some of its batches,
+ * which may be copies of a deleted record. The index does not have their size, so the result is then an estimate, and
+ * is less than the run's size.
+ */
+export const liveBytesOf = (run: RunRef, logStartOffset: number): number => {
+  const { baseOffset, nextOffset, excluded, byteLength } = run
+  const liveOffsets = Math.max(0, nextOffset - Math.max(baseOffset, logStartOffset))
+  const share = liveOffsets / (nextOffset - baseOffset + excluded.length)
+  return share === 1 ? byteLength : Math.min(Math.ceil(byteLength * share), byteLength - 1)
+}
 
 /** Calls `take` with each row of the range, and its remnants. */
 export const forEachRemnantRow = (

@@ -95,6 +95,7 @@ it.live("deleted records leave the buckets within 14 days, and are counted until
       ...(status.purgedBytes > 0 ? ["purged"] : [])
     ])
 
+    assert.deepEqual(yield* counted, ["cut", "emptied"], "before any check")
     yield* pass(1)
     let hours = 0
     for (; (yield* storedOf(marks)).length > 0; hours += 6) {
