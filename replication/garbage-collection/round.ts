@@ -35,7 +35,16 @@ import { scheduleAudit, scheduleNewLists } from "./schedule.ts"
 import { readGroups, updateGroups } from "./summaries.ts"
 import { sweepRange } from "./sweep.ts"
 import { ERASURE_FORMAT } from "../rewrite/erasure/schedule.ts"
-import { dueAtMsOf, ERASURE_TASKS, readTasks, replaceTasks, type Task, tasksFor, writeTasks } from "./tasks.ts"
+import {
+  dueAtMsOf,
+  ERASURE_TASKS,
+  firstChangeMsOf,
+  readTasks,
+  replaceTasks,
+  type Task,
+  tasksFor,
+  writeTasks
+} from "./tasks.ts"
 import { ALL_TIME, hullOf, joinRanges, rangeOfPeriod, type TimeRange } from "./time-range.ts"
 import { expiryTimeOf } from "#core/log/upkeep/clock-doubts.ts"
 import { sumOf } from "#core/model/collections/sum-of.ts"
@@ -193,7 +202,7 @@ const runJob = Effect.fnUntraced(function* (round: Round, job: Job): Effect.fn.R
 const scheduleErasureCheck = ({ store, shard, log }: RoundParts, job: Job): Effect.Effect<void, MetadataError> => {
   if (!hasFeature(log.state, ERASURE_FORMAT)) return Effect.void
   const nowMs = Math.ceil(log.databaseMs())
-  const atMs = job.parts.reduce((ms, task) => (task.kind === "changed" ? Math.min(ms, task.atMs) : ms), nowMs)
+  const atMs = firstChangeMsOf(job.parts, nowMs)
   // The last range of an audit has no end.
   const range = { fromMs: job.fromMs, beforeMs: Math.min(job.beforeMs, rangeOfPeriod(periodOf(nowMs)).beforeMs) }
   const tasks = tasksFor(log.state, range.fromMs < range.beforeMs ? [range] : [], { kind: "changed", atMs })

@@ -55,6 +55,10 @@ export interface TaskQueue {
 
 export const dueAtMsOf = ({ kind, atMs }: Task, delayMs: number): number => atMs + (kind === "garbage" ? delayMs : 0)
 
+/** Returns the time of the oldest `changed` task, or `nowMs` if that is earlier. */
+export const firstChangeMsOf = (tasks: ReadonlyArray<Task>, nowMs: number): number =>
+  tasks.reduce((ms, { kind, atMs }) => (kind === "changed" ? Math.min(ms, atMs) : ms), nowMs)
+
 /** Cuts the ranges into tasks at the boundaries of units, so that several agents can sweep them. */
 export const tasksFor = (
   state: Pick<LogState, "seq" | "segments">,

@@ -45,7 +45,7 @@ export interface Waiting extends TimeRange {
   readonly sinceMs: number
 }
 
-/** Returns the time ranges that still have remnants. Those of one result become due together. */
+/** Returns the time ranges that still have remnants, with one range for each time at which remnants become due. */
 export const checkRange = Effect.fnUntraced(function* (check: Check, range: TimeRange) {
   const { store, bucketSet, schedule } = check
   const waiting = new Map<number, Waiting>()

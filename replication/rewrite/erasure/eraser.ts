@@ -26,6 +26,7 @@ import { type Group, readGroups } from "#replication/garbage-collection/summarie
 import { decodeSummary } from "#replication/garbage-collection/summary.ts"
 import {
   ERASURE_TASKS,
+  firstChangeMsOf,
   readTasks,
   replaceTasks,
   type Task,
@@ -146,10 +147,7 @@ const runJob = Effect.fnUntraced(function* (
   waiting: ReadonlyArray<Task>
 ) {
   const { log, queue, bucketSets } = eraser
-  const sinceMs = earliestOf(
-    job.parts.filter(({ kind }) => kind === "changed"),
-    Math.ceil(log.databaseMs())
-  )
+  const sinceMs = firstChangeMsOf(job.parts, Math.ceil(log.databaseMs()))
   const left: Array<Task> = []
   for (const { name: bucketSet } of bucketSets.values()) {
     for (const range of yield* checkRange({ ...eraser, marker, bucketSet, sinceMs }, job))

@@ -1,6 +1,7 @@
 /**
  * Drafts the plans that bring misplaced records (core/log/features/placement/topic-moves.ts) to the bucket set of their topic's
- * placement. The ranges that the eraser has listed are rewritten in the same way. A move copies batches unchanged, as a merge does, but no setting, size or allowance postpones it.
+ * placement. The ranges that the eraser has listed are rewritten in the same way. A move copies batches unchanged, as a
+ * merge does, but no setting, size or allowance postpones it.
  *
  * Merging and compaction leave a partition alone while it has misplaced records. The planner visits groups of
  * neighbouring partitions round-robin, so that a large topic does not delay a small one. Its own state is only a cache.
